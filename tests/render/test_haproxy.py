@@ -147,6 +147,7 @@ def write(directory: Path, case: str, given: dict[str, Any]) -> None:
     room = directory / case
     for name in ("pki", "maps", "certificates"):
         (room / name).mkdir(parents=True)
+    (room / "hold.lua").write_text((haproxy_render.ROOT / "roles/haproxy/files/hold.lua").read_text())
     for name in ("client", "path", "repository"):
         (room / f"maps/{name}.map").touch()
     certificate, key = pair()

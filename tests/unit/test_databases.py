@@ -1,7 +1,8 @@
 """`bulkhead db.*`: when they refuse, what they do in which order, and how they end after a failure."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -31,7 +32,9 @@ class Cluster:
         self.watch: dict[str, patroni.Watch] = {}
         self.paused = False
         self.log: list[str] = []
-        self.answer = "Successfully switched over"
+        self.refusal = ""
+        self.held = False
+        self.routes: list[tuple[str, str]] = []
         self.failing: dict[str, BaseException] = {}
         self.versions = "patronictl version 4.0.7"
         self.etcd = dict.fromkeys(NAMES, "3.5.16")
@@ -67,11 +70,9 @@ class Cluster:
         for part, error in self.failing.items():
             if part in command:
                 raise error
-        if words[:2] == ["patronictl", "switchover"]:
-            self.log.append(f"{words[3]} to {words[5]}")
-            if "failed" not in self.answer or "unknown" in self.answer:
-                self.leader = words[5]
-            return self.answer
+        if command == switchover.CHECKPOINT:
+            assert not self.held, "clients must not wait for a checkpoint"
+            return ""
         if words[:2] == ["patronictl", "reinit"]:
             self.log.append(f"clone {host}")
             self.copies += 1
@@ -90,6 +91,19 @@ class Cluster:
             return str(self.boots)
         self.log.append(f"{host}: {'write' if 'psql' in command else words[-1]}")
         return ""
+
+    @contextmanager
+    def clients_held(self) -> Iterator[Any]:
+        self.held = True
+        yield lambda old, new: self.routes.append((old, new))
+        self.held = False
+
+    def switch(self, leader: str, candidate: str, seconds: float) -> str:
+        assert self.held
+        self.log.append(f"{leader} to {candidate}")
+        if not self.refusal:
+            self.leader = candidate
+        return self.refusal
 
     def reboot(self, host: str) -> None:
         assert host != self.leader, "a leader must hand over first"
@@ -137,6 +151,7 @@ def test_the_most_current_standby_takes_over(
     cluster.changes["db2"] = {"lag_bytes": 16_000_000}
     switched(books, cluster)
     assert cluster.log == ["db1 to db3", "db3: write"]
+    assert cluster.routes == [("db1", "db3")]
     assert "db3 takes over from db1. It is 0 B behind." in capsys.readouterr().out
     assert ledger(tmp_path) == [("began", "db3"), ("leads", "db3"), ("ended", None)]
 
@@ -193,20 +208,14 @@ def test_without_a_leader_or_while_paused_nothing_happens(books: Inventory, clus
 
 
 def test_a_refusal_of_patroni_is_reported(books: Inventory, cluster: Cluster) -> None:
-    cluster.answer = "Switchover failed, details: 412, no good candidates have been found"
+    cluster.refusal = "no good candidates have been found"
     with pytest.raises(FailedError, match=r"db2 did not take over from db1: .*no good candidates"):
         switched(books, cluster)
-
-
-def test_patroni_may_stop_waiting_before_the_switchover_ends(books: Inventory, cluster: Cluster) -> None:
-    """It answers 503 after 20 s, while a leader with large buffers still writes its checkpoint."""
-    cluster.answer = "Switchover failed, details: 503, Switchover status unknown"
-    switched(books, cluster)
-    assert cluster.leader == "db2"
+    assert cluster.routes == []
 
 
 def test_a_new_leader_that_takes_no_writes_is_a_failure(books: Inventory, cluster: Cluster) -> None:
-    cluster.failing["psql"] = HostError("db2", "could not write")
+    cluster.failing["pg_logical_emit_message"] = HostError("db2", "could not write")
     with pytest.raises(FailedError, match="db2 leads, but a write there failed: db2: could not write"):
         switched(books, cluster)
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
+from contextlib import AbstractContextManager
 from typing import Protocol
 
 from bulkhead.cluster import patroni
@@ -11,6 +13,8 @@ from bulkhead.cluster.lock import Actions
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.node import probes
+from bulkhead.operations.databases.hold import Redirect, clients_held
 from bulkhead.operations.machine import send_reboot
 from bulkhead.status import facts
 from bulkhead.status.facts import Node
@@ -24,6 +28,10 @@ class Members(Protocol):
     def look(self) -> Mapping[str, Node]: ...
 
     def work(self, host: str, command: str, seconds: float) -> str: ...
+
+    def clients_held(self) -> AbstractContextManager[Redirect]: ...
+
+    def switch(self, leader: str, candidate: str, seconds: float) -> str: ...
 
     def reboot(self, host: str) -> None: ...
 
@@ -44,6 +52,17 @@ class RealMembers:
 
     def work(self, host: str, command: str, seconds: float) -> str:
         return self._actions.run(self._hosts[host], command, timeout_seconds=seconds).stdout
+
+    def clients_held(self) -> AbstractContextManager[Redirect]:
+        return clients_held(self._inventory, self._connections)
+
+    def switch(self, leader: str, candidate: str, seconds: float) -> str:
+        """Why the candidate did not become the primary; empty if it did."""
+        command = f"cd / && sudo -u postgres python3 - {shlex.quote(candidate)} {seconds:g}"
+        done = self._actions.run(
+            self._hosts[leader], command, input=probes.source("switchover"), timeout_seconds=2 * seconds
+        )
+        return done.stdout.strip()
 
     def reboot(self, host: str) -> None:
         send_reboot(self._inventory, self._actions, self._hosts[host])

@@ -63,7 +63,7 @@ def run(operation: Operation, members: Members, host: str | None = None, *, rebo
     )
     if leader in hosts:
         operation.say(
-            f"{leader} is the primary. Before its turn a standby takes over: writes pause for about "
+            f"{leader} is the primary. Before its turn a standby takes over: requests wait for about "
             f"{switchover.PAUSE_SECONDS} s."
         )
     if not operation.is_wanted("Begin?"):

@@ -27,9 +27,11 @@ HAND_OVER_SECONDS = 300.0
 WRITE_SECONDS = 30.0
 RETURN_SECONDS = 180.0
 POLL_SECONDS = 0.5
+PSQL = "cd / && sudo -u postgres psql --no-psqlrc --quiet --set=ON_ERROR_STOP=1"
+# The second one writes what has changed during the first. Little is left then for the pause.
+CHECKPOINT = f"{PSQL} --command=CHECKPOINT --command=CHECKPOINT"
 # A commit that waits for a standby, and changes no data.
-WRITE = """cd / && sudo -u postgres psql --no-psqlrc --quiet --set=ON_ERROR_STOP=1 \
---command="SELECT pg_logical_emit_message(true, 'bulkhead', 'switchover')" >/dev/null"""
+WRITE = f"""{PSQL} --command="SELECT pg_logical_emit_message(true, 'bulkhead', 'switchover')" >/dev/null"""
 
 
 @dataclass(frozen=True)
@@ -83,8 +85,8 @@ def run(operation: Operation, members: Members, host: str | None = None) -> None
         f"{planned.candidate} takes over from {planned.leader}. It is {byte_count(planned.lag_bytes)} behind."
     )
     operation.say(
-        f"Writes pause for about {PAUSE_SECONDS} s, and open connections to {planned.leader} end. "
-        "Reads from standbys continue."
+        f"Requests and new connections wait for about {PAUSE_SECONDS} s. "
+        f"Open connections to {planned.leader} end."
     )
     if not operation.is_wanted("Switch over?"):
         return
@@ -107,18 +109,13 @@ def run(operation: Operation, members: Members, host: str | None = None) -> None
 
 def hand_over(planned: Switchover, members: Members) -> None:
     """Returns when the candidate accepts writes."""
-    command = f"patronictl switchover --leader {planned.leader} --candidate {planned.candidate} --force"
-    # patronictl exits with 0 also after a refusal, and gives up waiting after 20 s while the switchover goes
-    # on. So only the members' state counts.
-    answer = members.work(planned.candidate, command, HAND_OVER_SECONDS)
-    refused = next((line for line in answer.splitlines() if "failed, details" in line), "")
-    limit = 0.0 if refused and "status unknown" not in refused else HAND_OVER_SECONDS
-    if not look_until(lambda: _leads(planned.candidate, members), seconds=limit, poll_seconds=POLL_SECONDS):
-        raise FailedError(
-            f"{planned.candidate} did not take over from {planned.leader}: "
-            f"{refused or f'it does not lead after {HAND_OVER_SECONDS:g} s'}.",
-            mend=STATUS,
-        )
+    members.work(planned.leader, CHECKPOINT, HAND_OVER_SECONDS)
+    with members.clients_held() as redirect:
+        if reason := members.switch(planned.leader, planned.candidate, HAND_OVER_SECONDS):
+            raise FailedError(
+                f"{planned.candidate} did not take over from {planned.leader}: {reason}.", mend=STATUS
+            )
+        redirect(planned.leader, planned.candidate)
     try:
         tried_until(
             lambda: members.work(planned.candidate, WRITE, WRITE_SECONDS),
@@ -129,11 +126,6 @@ def hand_over(planned: Switchover, members: Members) -> None:
         raise FailedError(
             f"{planned.candidate} leads, but a write there failed: {error.message}", mend=STATUS
         ) from None
-
-
-def _leads(host: str, members: Members) -> bool:
-    node = members.look()[host]
-    return node.patroni is not None and node.patroni.writable
 
 
 def wait_for_return(planned: Switchover, members: Members) -> None:

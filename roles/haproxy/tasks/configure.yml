@@ -43,6 +43,10 @@
         keep: true
         mode: "0644"
 
+      - path: "{{ haproxy_directory }}/hold.lua"
+        source: hold.lua
+        mode: "0644"
+        notify: Reload haproxy
       - "{{ haproxy_certificates | haproxy_certificate_files(haproxy_directory ~ '/certificates') }}"
       # The operators' password.
       - path: "{{ haproxy_directory }}/users.cfg"

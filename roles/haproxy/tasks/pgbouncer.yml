@@ -19,7 +19,7 @@
     __haproxy_pooled: >-
       {{ lookup('ansible.builtin.template', haproxy_template | dirname ~ '/postgres.cfg.j2', template_vars={
            'haproxy_postgres_roles': __haproxy_front_ends | selectattr('server_port', 'defined'),
-           'haproxy_pgbouncer_port': 0}) }}
+           'haproxy_pgbouncer_port': 0, '__haproxy_can_hold': false}) }}
   when:
     - __haproxy_live.content is defined
     - "'frontend postgres_primary_pooled' not in __haproxy_live.content | b64decode"

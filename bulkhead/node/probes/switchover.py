@@ -1,0 +1,78 @@
+"""Runs on the leader, as the user postgres: lets running work end, then hands the primary's role over.
+
+The arguments are the next leader's name and the seconds that it has to take over. Prints nothing when it is
+the primary, and otherwise the reason. Patroni's own answer can be a second late, and clients wait meanwhile.
+"""
+
+import contextlib
+import ssl
+import sys
+import threading
+import time
+import urllib.request
+
+import psycopg2
+import yaml
+
+from bulkhead.node.postgres_watch import ANSWER_SECONDS, SETTINGS, Patroni
+
+FINISH_SECONDS = 1.0  # for running requests and transactions; all other clients wait meanwhile
+POLL_SECONDS = 0.05
+# Sessions of clients that work now. A request makes short pauses between its statements.
+WORKING = """
+    SELECT count(*) FROM pg_stat_activity
+    WHERE backend_type = 'client backend' AND usename <> 'postgres'
+    AND (state IS DISTINCT FROM 'idle' OR state_change > clock_timestamp() - interval '150 ms')"""
+
+
+def let_work_finish() -> None:
+    end = time.monotonic() + FINISH_SECONDS
+    with contextlib.closing(psycopg2.connect(host="/run/postgresql", dbname="postgres")) as session:
+        session.autocommit = True
+        cursor = session.cursor()
+        while time.monotonic() < end:
+            cursor.execute(WORKING)
+            if cursor.fetchone() == (0,):
+                return
+            time.sleep(POLL_SECONDS)  # between two looks
+
+
+def answers(url: str, context: ssl.SSLContext) -> bool:
+    opener = urllib.request.build_opener(
+        urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
+    )
+    try:
+        opener.open(urllib.request.Request(url, method="OPTIONS"), timeout=ANSWER_SECONDS).close()
+    except OSError:
+        return False
+    return True
+
+
+def switch(candidate: str, seconds: float) -> str:
+    patroni = Patroni(yaml.safe_load(SETTINGS.read_text()))
+    urls = {member["name"]: member["api_url"] for member in patroni.ask("/cluster")["members"]}
+    if candidate not in urls:
+        return "it is no longer in the cluster"
+    context = ssl.create_default_context(cafile=patroni.settings["ctl"]["cacert"])
+    refusals: list[str] = []
+
+    def request() -> None:
+        try:
+            patroni.ask("/switchover", {"leader": patroni.name, "candidate": candidate})
+        except TimeoutError:
+            pass  # the switchover continues, for example during a long checkpoint
+        except OSError as error:
+            refusals.append(str(error).removeprefix("/switchover: "))
+
+    let_work_finish()
+    threading.Thread(target=request, daemon=True).start()
+    end = time.monotonic() + seconds
+    while not answers(urls[candidate].removesuffix("patroni") + "primary", context):
+        if refusals or time.monotonic() > end:
+            return refusals[0] if refusals else f"it does not lead after {seconds:g} s"
+        time.sleep(POLL_SECONDS)  # between two looks
+    return ""
+
+
+if __name__ == "__main__":
+    print(switch(sys.argv[1], float(sys.argv[2])))
