@@ -17,13 +17,14 @@ def new(_context: Context, directory: str) -> None:
 
 @operation(
     file="Secrets file. Without it, group_vars/all/secrets.yml of the environment.",
-    rotate="Also replace the passwords between services. The next converge applies them without an outage.",
+    rotate="Also replace the passwords of all services. The next converge applies them without an outage.",
+    revoke="Remove the passwords that your monitoring had before a rotation. The next converge ends them.",
 )
-def secrets(_context: Context, file: str | None = None, rotate: bool = False) -> int:
+def secrets(_context: Context, file: str | None = None, rotate: bool = False, revoke: bool = False) -> int:
     """Generate missing secrets, encrypted with Ansible Vault."""
     from bulkhead.operations.project import make_secrets
 
-    return make_secrets(file, rotate=rotate)
+    return make_secrets(file, rotate=rotate, revoke=revoke)
 
 
 @operation()

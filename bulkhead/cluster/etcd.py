@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory
+from bulkhead.config.logins import operator_logins
 from bulkhead.errors import CommandError, FailedError, HostError
 from bulkhead.node import probes
 
@@ -60,14 +61,14 @@ class Etcd:
         """
         failures = []
         for host in list(self._hosts):
-            password = str(host.literal(LOGIN, ""))
-            if not password:
+            passwords = [login["password"] for login in operator_logins(host, LOGIN)]
+            if not passwords:
                 raise FailedError(
                     f"{LOGIN} is missing in the inventory, so operations cannot take their lock.",
                     mend="Generate it with `bulkhead secrets`, then run `bulkhead converge databases`.",
                 )
             request = json.dumps({"node_address": host.node_address, "calls": calls})
-            program = probes.with_secrets("etcd", {"password": password, "request": request})
+            program = probes.with_secrets("etcd", {"passwords": passwords, "request": request})
             try:
                 answer = self._connections.run(
                     host, "python3 -", input=program, timeout_seconds=ANSWER_SECONDS

@@ -68,9 +68,15 @@ class Gateway:
         """A token for the user. Raises EtcdError if the password is wrong or authentication is off."""
         return str(self.call("auth/authenticate", name=user, password=password)["token"])
 
-    def sign_in(self, user: str, password: str) -> None:
-        """Make later calls as this user."""
-        self._token = self.token(user, password)
+    def sign_in(self, user: str, password: str, *previous: str) -> None:
+        """Make later calls as this user. During a rotation, it may still have a previous password."""
+        self._token = ""
+        try:
+            self._token = self.token(user, password)
+        except EtcdError as error:
+            if not previous or BAD_LOGIN not in str(error):
+                raise
+            self.sign_in(user, *previous)
 
     def _ask(self, method: str, path: str, body: str | None = None) -> tuple[int, dict[str, Any]]:
         try:
@@ -103,10 +109,10 @@ def serving(endpoints: Iterable[str], ca_path: str) -> Gateway:
     raise ConnectionError(f"no member of etcd serves; {'; '.join(problems)}")
 
 
-def sign_in_as_root(gateway: Gateway, password: str) -> bool:
+def sign_in_as_root(gateway: Gateway, password: str, *previous: str) -> bool:
     """False if authentication is not enabled yet: then every caller is root."""
     try:
-        gateway.sign_in("root", password)
+        gateway.sign_in("root", password, *previous)
     except EtcdError as error:
         if error.code == FAILED_PRECONDITION:
             return False
@@ -114,7 +120,7 @@ def sign_in_as_root(gateway: Gateway, password: str) -> bool:
             raise
         raise EtcdError(
             "etcd's user root has another password than etcd_root_password. Put the old value back. To "
-            "change it, type `etcdctl user passwd root` on a member, then put the new one into the vault"
+            "change it, type `bulkhead secrets --rotate`"
         ) from None
     return True
 

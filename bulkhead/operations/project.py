@@ -9,9 +9,10 @@ from pathlib import Path
 
 from bulkhead import __version__
 from bulkhead.config.inventory import load
-from bulkhead.config.places import FILES, VAULT_PASSWORD, ansible_environment
+from bulkhead.config.places import FILES, VAULT_PASSWORD, ansible_environment, project
 from bulkhead.config.private_file import replace_private
 from bulkhead.errors import SettingsError
+from bulkhead.terminal import screen
 
 SECRETS = "group_vars/all/secrets.yml"
 
@@ -37,20 +38,30 @@ def create(directory: str) -> None:
     print(f"Made {place}. Next:\n  cd {place}\n  less README.md\n  bulkhead lab.up")
 
 
-def make_secrets(file: str | None, *, rotate: bool = False) -> int:
+def make_secrets(file: str | None, *, rotate: bool = False, revoke: bool = False) -> int:
     """The exit code."""
     from bulkhead.config.secrets import main
 
     load()  # an inventory that cannot be read is reported before a password is asked for
-    source = Path(os.environ.get("ANSIBLE_INVENTORY", "").split(",")[-1])
-    if not file and (not source.is_dir() or "BULKHEAD_STATE" in os.environ):
+    lab = Path(os.environ.get("BULKHEAD_STATE") or project() / ".lab") / "inventory"
+    source = Path(os.environ.get("ANSIBLE_INVENTORY", "").split(",")[-1] or lab)
+    in_lab = not file and source.resolve() == lab.resolve()  # it has no vault
+    if not file and not ((source / SECRETS).exists() if in_lab else source.is_dir()):
         raise SettingsError(
             "No environment is chosen; the lab's secrets are made by `bulkhead lab.up`.",
             mend="Type `bulkhead --environment NAME secrets`.",
         )
     os.environ.update(ansible_environment())
-    options = ["--vault", *(["--rotate"] if rotate else [])]
-    code = main([*options, "--output", str(file or source / SECRETS)])
-    if rotate and code == 0:
-        print("The old passwords are valid until the end of: bulkhead converge")
+    options = {"--vault": not in_lab, "--rotate": rotate, "--revoke": revoke}
+    code = main(
+        [*(name for name, wanted in options.items() if wanted), f"--output={file or source / SECRETS}"]
+    )
+    if code == 0 and (rotate or revoke):
+        print(screen.typed_again("Apply it: bulkhead converge"))
+        if not revoke:
+            print(
+                screen.typed_again(
+                    "When your monitoring has its new logins, end the old ones: bulkhead secrets --revoke"
+                )
+            )
     return code

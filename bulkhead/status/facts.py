@@ -28,6 +28,7 @@ from bulkhead.cluster import (
 )
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Host, Inventory, VirtualAddress
+from bulkhead.config.logins import operator_logins
 from bulkhead.errors import CommandError, Error, LateError, SettingsError, TimedOutError, UnreachableError
 from bulkhead.node import probes
 from bulkhead.node.cloud_addresses import Seen
@@ -217,7 +218,7 @@ def _look(inventory: Inventory, connections: Connections, host: Host, patient: b
     settings: dict[str, Any] = {"parts": parts, "services": services, "node_address": host.node_address}
     if patient:
         settings["limit_seconds"] = PATIENT_PROBE_SECONDS
-    secrets: dict[str, str] = {}
+    secrets: dict[str, object] = {}
     settings["disks"] = disks.places(inventory, host)
     if mounted := disks.mounted_volumes(inventory, host):
         settings["volumes"] = mounted
@@ -233,10 +234,9 @@ def _look(inventory: Inventory, connections: Connections, host: Host, patient: b
         limits = [int(each.get("time_limit_seconds", 0)) for each in queues_of(inventory).values()]
         settings["virtual_host"] = inventory.application["name"]
         settings["history"] = rabbitmq.history(limits)
-        if host.variables.get(BROKER_LOGIN):
-            secrets[BROKER_LOGIN] = str(host.literal(BROKER_LOGIN))
-    if "operations" in parts and host.variables.get(etcd.LOGIN):
-        secrets[etcd.LOGIN] = str(host.literal(etcd.LOGIN))
+        secrets[BROKER_LOGIN] = operator_logins(host, BROKER_LOGIN)
+    if "operations" in parts:
+        secrets[etcd.LOGIN] = operator_logins(host, etcd.LOGIN)
     command = f"python3 - {shlex.quote(json.dumps(settings))}"
     program = probes.with_secrets("node", secrets, *more)
     try:

@@ -1,4 +1,4 @@
-"""The functions of bulkhead/config/shape.py as filters of the same names."""
+"""Functions of bulkhead/config as filters of the same names."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from jinja2 import pass_context
 
 from bulkhead.config import shape
 from bulkhead.config.defaults import completed
+from bulkhead.config.logins import previous_logins
 from bulkhead.config.schema import plain
 from bulkhead.config.sizes import Node, nodes_of
 
@@ -77,5 +78,5 @@ class FilterModule:
     def filters(self) -> dict[str, Callable[..., Any]]:
         return {
             function.__name__: (_of_application if function in shape.OF_APPLICATION else _filter)(function)
-            for function in shape.FILTERS
+            for function in (*shape.FILTERS, previous_logins)
         }

@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_private_key
 
 from bulkhead.config import secrets
+from bulkhead.config.logins import PREVIOUS, previous_logins
 from bulkhead.config.secrets_file import Encrypted, in_clear
 from bulkhead.config.vault import encrypted
 from bulkhead.errors import FailedError, SettingsError
@@ -183,11 +184,25 @@ def test_a_rotation_replaces_passwords_and_their_users(
         secrets.rotate(file)
         after = secrets.read(file)
         assert in_clear(after["login_suffix"]) == suffix
-        changed = {name for name in before if before[name] != after[name]} - {"login_suffix"}
+        changed = {name for name in before if before[name] != after[name]} - {"login_suffix", PREVIOUS}
         assert changed == secrets.ROTATED
         clear = str(in_clear(after["postgres_application_password"]))
         assert len(clear) == secrets.PASSWORD_LENGTH
         assert (clear in file.read_text()) == (form == "clear")
+
+    def previous(secret: str) -> list[dict[str, str]]:
+        clear = {name: in_clear(value) for name, value in secrets.read(file)[PREVIOUS].items()}
+        return previous_logins(clear, secret, "operator")
+
+    assert previous("haproxy_stats_password") == [
+        {"name": "operator_2", "password": in_clear(before["haproxy_stats_password"])},
+        {"name": "operator", "password": made["haproxy_stats_password"]},
+    ]
+    assert secrets.revoke(file)
+    assert not secrets.revoke(file)
+    assert previous("haproxy_stats_password") == previous("rabbitmq_operator_password") == []
+    # Without a converge, etcd still has the first one.
+    assert previous("etcd_root_password")[-1]["password"] == made["etcd_root_password"]
 
 
 def test_a_suffix_of_another_form_is_not_counted_on(made: dict[str, object]) -> None:

@@ -24,7 +24,7 @@ def source(name: str) -> str:
     return _joined((name,))
 
 
-def with_secrets(name: str, secrets: Mapping[str, str], *more: str) -> str:
+def with_secrets(name: str, secrets: Mapping[str, object], *more: str) -> str:
     """A program whose main() takes secrets: they come with it, and so are on no command line. `more` are
     programs whose functions it uses."""
     return f"{_joined((name, *more))}\n\nmain({dict(secrets)!r})\n"

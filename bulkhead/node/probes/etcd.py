@@ -8,6 +8,7 @@ answer.
 
 import json
 import sys
+from typing import Any
 
 from bulkhead.node.etcd_gateway import EtcdError, Gateway
 
@@ -19,13 +20,13 @@ REFUSED = 3
 SILENT = 4
 
 
-def main(settings: dict[str, str]) -> None:
+def main(settings: dict[str, Any]) -> None:
     request = json.loads(settings["request"])
     answers = []
     lease = ""
     try:
         gateway = Gateway(f"{request['node_address']}:{PORT}", AUTHORITY, ANSWER_SECONDS)
-        gateway.sign_in(USER, settings["password"])
+        gateway.sign_in(USER, *settings["passwords"])
         for path, body in request["calls"]:
             text = json.dumps(body).replace("$LEASE", lease)
             answers.append(gateway.call(path, **json.loads(text)))

@@ -183,7 +183,7 @@ def fetch(
         connection.request("POST" if body is not None else "GET", path, body=body, headers=headers or {})
         answer = connection.getresponse()
         if answer.status == http.client.UNAUTHORIZED:
-            raise RuntimeError(f"port {port} does not take this user's password")
+            raise PermissionError(f"port {port} does not take this user's password")
         return answer.read()
     except TimeoutError:
         raise RuntimeError(f"no answer within {limit:g} s") from None
@@ -230,11 +230,11 @@ def etcd(settings: Settings) -> dict[str, Any]:
 
 def operations(settings: Settings) -> dict[str, Any]:
     """The environment's lock, and its ledger from the last deploy or rollback on."""
-    password = settings["secrets"].get("etcd_operator_password")
-    if password is None:
+    logins = settings["secrets"].get("etcd_operator_password")
+    if not logins:
         raise RuntimeError("etcd_operator_password is not in the inventory: bulkhead secrets")
     gateway = Gateway(f"{settings['node_address']}:2379", PKI + "ca.crt", LIMIT_SECONDS)
-    gateway.sign_in("operator", password)
+    gateway.sign_in("operator", *(login["password"] for login in logins))
 
     def search(key: str, **more: Any) -> Any:
         return gateway.call("kv/range", key=encode(key), **more)
@@ -270,13 +270,17 @@ def cache(_settings: Settings) -> Any:
 
 def manage(settings: Settings, path: str) -> Any:
     """The broker's management API, as a user that may only read."""
-    password = settings["secrets"].get("rabbitmq_operator_password")
-    if password is None:
+    logins = settings["secrets"].get("rabbitmq_operator_password")
+    if not logins:
         raise RuntimeError("rabbitmq_operator_password is not in the inventory: bulkhead secrets")
-    login = f"operator:{password}"
-    basic = "Basic " + base64.b64encode(login.encode()).decode()
-    answer = fetch(settings, 15671, f"/api/{path}", headers={"Authorization": basic}, share=MANAGEMENT_SHARE)
-    return json.loads(answer)
+    for login in logins:
+        basic = base64.b64encode("{name}:{password}".format_map(login).encode()).decode()
+        headers = {"Authorization": f"Basic {basic}"}
+        try:
+            return json.loads(fetch(settings, 15671, f"/api/{path}", headers=headers, share=MANAGEMENT_SHARE))
+        except PermissionError as error:
+            refusal = error
+    raise refusal
 
 
 def members(settings: Settings) -> list[dict[str, Any]]:
@@ -324,7 +328,7 @@ def metrics(settings: Settings) -> dict[str, Any]:
     return {"queues": found, "alarms": re.findall(alarm, everything, re.MULTILINE)}
 
 
-def main(secrets: dict[str, str]) -> None:
+def main(secrets: dict[str, Any]) -> None:
     global LIMIT_SECONDS
     settings = {**json.loads(sys.argv[1]), "secrets": secrets}
     LIMIT_SECONDS = settings.get("limit_seconds", LIMIT_SECONDS)

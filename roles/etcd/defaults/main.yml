@@ -4,6 +4,9 @@
 # etcd_members: required
 # etcd_root_password: required
 
+# Only root can change its password, so the role needs the one that etcd still has.
+etcd_previous_root_passwords: []
+
 # This host's address, as in the list of members.
 etcd_address: "{{ node_address }}"
 

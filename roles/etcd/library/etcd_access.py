@@ -24,6 +24,7 @@ OPTIONS: dict[str, Any] = {
     "endpoints": {"type": "list", "elements": "str", "required": True},
     "ca_path": {"type": "path", "required": True},
     "root_password": {"type": "str", "required": True, "no_log": True},
+    "previous_root_passwords": {"type": "list", "elements": "str", "default": [], "no_log": True},
     "users": {
         "type": "list",
         "elements": "dict",
@@ -49,8 +50,11 @@ class Access:
             self._gateway.call(path, **body)
         self.done.append(what)
 
-    def apply(self, root_password: str, users: list[dict[str, str]]) -> None:
-        enabled = sign_in_as_root(self._gateway, root_password)
+    def apply(self, root_password: str, users: list[dict[str, str]], previous: list[str]) -> None:
+        enabled = sign_in_as_root(self._gateway, root_password, *previous)
+        if enabled and previous and not is_password(self._gateway, "root", root_password):
+            self._do("change the password of root", "auth/user/changepw", name="root", password=root_password)
+            sign_in_as_root(self._gateway, root_password, *previous)  # the change has ended the session
         self._users = self._gateway.call("auth/user/list").get("users", [])
         self._roles = self._gateway.call("auth/role/list").get("roles", [])
         if "root" not in self._roles:
@@ -113,7 +117,7 @@ def main() -> None:
     parameters = module.params
     try:
         access = Access(serving(parameters["endpoints"], parameters["ca_path"]), module.check_mode)
-        access.apply(parameters["root_password"], parameters["users"])
+        access.apply(parameters["root_password"], parameters["users"], parameters["previous_root_passwords"])
         access.remove_old(parameters["remove_old"], parameters["users"])
     except (EtcdError, OSError) as error:
         module.fail_json(msg=str(error))

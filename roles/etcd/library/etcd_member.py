@@ -19,6 +19,7 @@ OPTIONS: dict[str, Any] = {
     "endpoints": {"type": "list", "elements": "str", "required": True},
     "ca_path": {"type": "path", "required": True},
     "root_password": {"type": "str", "required": True, "no_log": True},
+    "previous_root_passwords": {"type": "list", "elements": "str", "default": [], "no_log": True},
     "name": {"type": "str", "required": True},
     "peer_url": {"type": "str", "required": True},
 }
@@ -66,7 +67,7 @@ def main() -> None:
     try:
         require_same_protocol(module, parameters["endpoints"], parameters["ca_path"])
         gateway = serving(parameters["endpoints"], parameters["ca_path"])
-        sign_in_as_root(gateway, parameters["root_password"])
+        sign_in_as_root(gateway, parameters["root_password"], *parameters["previous_root_passwords"])
         done = announce(gateway, peer_url, module.check_mode)
         members = addresses(gateway, parameters["name"], peer_url)
     except (EtcdError, OSError) as error:

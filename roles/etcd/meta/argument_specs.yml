@@ -37,6 +37,12 @@ argument_specs:
         required: true
         no_log: true
         description: Password of etcd's user root, which has all permissions. From the environment's vault.
+      etcd_previous_root_passwords:
+        type: list
+        elements: str
+        default: []
+        no_log: true
+        description: Passwords that root may still have. The role replaces them with C(etcd_root_password).
       etcd_login_names:
         type: list
         elements: str

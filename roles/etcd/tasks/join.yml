@@ -7,6 +7,7 @@
     endpoints: "{{ __etcd_others | map(attribute='address') | map('regex_replace', '^(.*)$', '\\1:2379') }}"
     ca_path: "{{ etcd_pki_directory }}/ca.crt"
     root_password: "{{ etcd_root_password }}"
+    previous_root_passwords: "{{ etcd_previous_root_passwords }}"
     name: "{{ inventory_hostname }}"
     peer_url: https://{{ etcd_address }}:2380
   register: __etcd_member

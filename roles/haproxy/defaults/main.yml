@@ -111,3 +111,7 @@ haproxy_peers_port: 10000
 # HAProxy's configuration templates are in the top-level templates/haproxy.
 haproxy_template: "{{ role_path }}/../../templates/haproxy/haproxy.cfg.j2"
 haproxy_directory: /etc/haproxy
+
+# The login for statistics page and metrics. After a rotation, monitoring needs the previous ones for a while.
+haproxy_stats_user: operator
+haproxy_stats_previous_logins: []

@@ -328,7 +328,26 @@ argument_specs:
       haproxy_stats_password:
         type: str
         required: true
-        description: Password of the user operator for statistics page and metrics, without spaces and single quotes.
+        description: Password for statistics page and metrics, without spaces and single quotes.
+      haproxy_stats_user:
+        type: str
+        default: operator
+        description: The user with that password.
+      haproxy_stats_previous_logins:
+        type: list
+        elements: dict
+        default: []
+        description: Logins from before a rotation that are still valid.
+        options:
+          name:
+            type: str
+            required: true
+            description: The user.
+          password:
+            type: str
+            required: true
+            no_log: true
+            description: Its password, without spaces and single quotes.
       haproxy_statistics_port:
         type: int
         default: 8404

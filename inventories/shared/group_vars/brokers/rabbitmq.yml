@@ -8,21 +8,25 @@ rabbitmq_memory_megabytes: "{{ node_memory_megabytes }}"
 rabbitmq_virtual_hosts:
   - {name: "{{ application.name }}", delivery_limit: 10, dead_letters: dead_letters}
 
-rabbitmq_login_names: ["{{ application.name }}"]
-rabbitmq_users:
-  - name: "{{ application.name }}{{ login_suffix }}"
-    password: "{{ rabbitmq_application_password }}"
-    permissions:
-      - virtual_host: "{{ application.name }}"
-        configure: "^({{ __rabbitmq_application_names }})$"
-        write: "^({{ __rabbitmq_application_names }}|amq\\.default)$"
-        read: "^({{ __rabbitmq_application_names }})$"
-  # A read-only user for `bulkhead queues`, monitoring and dead letters.
-  - name: operator
-    password: "{{ rabbitmq_operator_password }}"
-    tags: [monitoring]
-    permissions:
-      - {virtual_host: "{{ application.name }}", configure: "^$", write: "^$", read: ".*"}
+rabbitmq_login_names: ["{{ application.name }}", operator]
+rabbitmq_users: >-
+  {{ [__rabbitmq_application] + __rabbitmq_operators | map('combine', __rabbitmq_read_only) }}
+__rabbitmq_application:
+  name: "{{ application.name }}{{ login_suffix }}"
+  password: "{{ rabbitmq_application_password }}"
+  permissions:
+    - virtual_host: "{{ application.name }}"
+      configure: "^({{ __rabbitmq_application_names }})$"
+      write: "^({{ __rabbitmq_application_names }}|amq\\.default)$"
+      read: "^({{ __rabbitmq_application_names }})$"
+# For `bulkhead queues`, monitoring and dead letters.
+__rabbitmq_operators: >-
+  {{ [{'name': 'operator' ~ login_suffix, 'password': rabbitmq_operator_password}]
+     + previous_passwords | previous_logins('rabbitmq_operator_password', 'operator') }}
+__rabbitmq_read_only:
+  tags: [monitoring]
+  permissions:
+    - {virtual_host: "{{ application.name }}", configure: "^$", write: "^$", read: ".*"}
 
 # Names that the application can use for queues and exchanges: its own name as a prefix, the queues in its description,
 # and Celery's own: delayed tasks (celery_delayed_...), remote control (...celery.pidbox and reply.celery.pidbox),

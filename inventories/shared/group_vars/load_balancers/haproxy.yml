@@ -12,6 +12,8 @@ haproxy_pgbouncer_port: "{{ 6432 if application.pooling | default('', true) else
 haproxy_rabbitmq_servers: "{{ groups[brokers_group] | default([]) | node_servers(hostvars) }}"
 haproxy_valkey_servers: "{{ groups[caches_group] | default([]) | node_servers(hostvars) }}"
 haproxy_pki_directory: "{{ pki_directory }}"
+haproxy_stats_user: operator{{ login_suffix }}
+haproxy_stats_previous_logins: "{{ previous_passwords | previous_logins('haproxy_stats_password', 'operator') }}"
 
 # Host header of health checks. The application must accept it.
 haproxy_check_host: "{{ public_hosts | first }}"
