@@ -103,6 +103,8 @@ NAMES = {
     "failover.upkeep.Work": "operations.failover.upkeep.Maintenance",
     "failover.wires.Wires": "operations.failover.neighbours.NeighbourTable",
     "inventory.ROOT": "config.places.FILES",
+    "patroni.Cluster": "cluster.patroni.PostgresCluster",
+    "rabbitmq.Cluster": "cluster.rabbitmq.BrokerCluster",
     "release.DEFAULT_STORE": "config.inventory.DEFAULT_STORE",
     "release.store_of": "config.inventory.store_of",
     "rollout.cluster.Cluster": "operations.deploy.cluster.DeployCluster",

@@ -41,7 +41,7 @@ class Member:
 
 
 @dataclass(frozen=True)
-class Cluster:
+class PostgresCluster:
     members: tuple[Member, ...]
     paused: bool  # an operator has disabled automatic failover
     scheduled_switchover: str | None
@@ -86,7 +86,7 @@ class Node:
 
     role: str
     state: str
-    cluster: Cluster
+    cluster: PostgresCluster
     watch: Watch = Watch()
 
     @property
@@ -123,9 +123,9 @@ def _quorum(last: Mapping[str, Any]) -> Quorum:
     return Quorum(str(last["leader"]), tuple(filter(None, standbys)), int(last.get("quorum") or 0))
 
 
-def parse_cluster(data: Mapping[str, Any]) -> Cluster:
+def parse_cluster(data: Mapping[str, Any]) -> PostgresCluster:
     switchover = data.get("scheduled_switchover")
-    return Cluster(
+    return PostgresCluster(
         members=tuple(_member(entry) for entry in data.get("members", [])),
         paused=bool(data.get("pause", False)),
         scheduled_switchover=str(switchover.get("at")) if isinstance(switchover, Mapping) else None,

@@ -83,7 +83,7 @@ class Queue:
 
 
 @dataclass(frozen=True)
-class Cluster:
+class BrokerCluster:
     """One broker's view of the cluster. `queues` is None if it did not report them in time."""
 
     asked: str
@@ -112,12 +112,12 @@ def history(limits: Iterable[int]) -> tuple[int, int]:
     return next((each for each in HISTORIES if each[0] >= needed), HISTORIES[-1])
 
 
-def best(clusters: Iterable[Cluster]) -> Cluster | None:
+def best(clusters: Iterable[BrokerCluster]) -> BrokerCluster | None:
     """The best informed view: it sees the most brokers, then it reports queues."""
     return max(clusters, key=lambda one: (len(one.running), one.queues is not None), default=None)
 
 
-def corrected(cluster: Cluster, critical: Mapping[str, Collection[str]]) -> Cluster:
+def corrected(cluster: BrokerCluster, critical: Mapping[str, Collection[str]]) -> BrokerCluster:
     """Marks all replicas of a queue as online if the replicas report so themselves. `critical` has, for each
     broker that asked them, the queues that would lose their majority without it.
 
@@ -145,8 +145,8 @@ def _is_outdated(queue: Queue, critical: Mapping[str, Collection[str]]) -> bool:
 
 def parse(
     asked: str, nodes: Iterable[Mapping[str, Any]], queues: Iterable[Mapping[str, Any]] | None
-) -> Cluster:
-    return Cluster(
+) -> BrokerCluster:
+    return BrokerCluster(
         asked=asked,
         members=tuple(sorted((_member(each) for each in nodes), key=lambda member: member.name)),
         queues=tuple(_queue(each) for each in queues) if queues is not None else None,
@@ -178,7 +178,7 @@ def parse_metrics(raw: Mapping[str, Any]) -> Metrics:
     )
 
 
-def from_metrics(told: Mapping[str, Metrics]) -> Cluster | None:
+def from_metrics(told: Mapping[str, Metrics]) -> BrokerCluster | None:
     """The cluster of the brokers that answer. Other brokers are unknown."""
     if not told:
         return None
@@ -192,7 +192,7 @@ def from_metrics(told: Mapping[str, Metrics]) -> Cluster | None:
         known = queues.get(queue.name)
         if known is None or queue.messages > known.messages:
             queues[queue.name] = queue
-    return Cluster(next(iter(told)), members, tuple(queues.values()), partial=True)
+    return BrokerCluster(next(iter(told)), members, tuple(queues.values()), partial=True)
 
 
 def host(name: str) -> str:

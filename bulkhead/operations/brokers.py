@@ -85,7 +85,7 @@ def trouble(nodes: Mapping[str, Node], command: Callable[[str, str], str]) -> Re
 
 
 def _cluster_trouble(
-    names: list[str], clusters: list[rabbitmq.Cluster], command: Callable[[str, str], str]
+    names: list[str], clusters: list[rabbitmq.BrokerCluster], command: Callable[[str, str], str]
 ) -> RefusedError | None:
     """`clusters`: the cluster as each broker sees it."""
     for cluster in clusters:

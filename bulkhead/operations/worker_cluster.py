@@ -115,7 +115,7 @@ class WorkerCluster(Protocol):
 
     tier: Tier
 
-    def look(self) -> tuple[Mapping[str, Node], rabbitmq.Cluster | None]: ...
+    def look(self) -> tuple[Mapping[str, Node], rabbitmq.BrokerCluster | None]: ...
 
     def drain(self, host: str) -> str: ...
 
@@ -137,7 +137,7 @@ class RealWorkerCluster:
         self._workers = {host.name: host for host in inventory.hosts("workers")}
         self._brokers = [host for host in inventory.hosts("brokers") if host.name not in self._workers]
 
-    def look(self) -> tuple[Mapping[str, Node], rabbitmq.Cluster | None]:
+    def look(self) -> tuple[Mapping[str, Node], rabbitmq.BrokerCluster | None]:
         """The worker nodes, and the broker cluster as its best informed member sees it."""
         hosts = [*self._workers.values(), *self._brokers]
         nodes = facts.look(self._inventory, self._connections, hosts, patient=True)
@@ -232,7 +232,7 @@ def require_node(host: str, nodes: Mapping[str, Node], cluster: WorkerCluster) -
     return node
 
 
-def require_brokers(brokers: rabbitmq.Cluster | None, tier: Tier) -> None:
+def require_brokers(brokers: rabbitmq.BrokerCluster | None, tier: Tier) -> None:
     if brokers is None and tier.deadlines:
         raise RefusedError(
             "No broker answers, and workers cannot start without one.",
@@ -256,7 +256,7 @@ def wait_served(host: str, cluster: WorkerCluster) -> None:
 
 
 def _not_served(
-    host: str, nodes: Mapping[str, Node], brokers: rabbitmq.Cluster | None, tier: Tier
+    host: str, nodes: Mapping[str, Node], brokers: rabbitmq.BrokerCluster | None, tier: Tier
 ) -> list[str]:
     served = serves(nodes[host], tier)
     problems = [f"none takes tasks of {name}" for name in tier.deadlines if name not in served]

@@ -30,7 +30,7 @@ class Broker:
         return self.state == RUNNING and not self.alarms
 
 
-def seen(judge: Judge) -> rabbitmq.Cluster | None:
+def seen(judge: Judge) -> rabbitmq.BrokerCluster | None:
     return facts.seen_by_brokers(judge.nodes("brokers"))
 
 
@@ -47,7 +47,7 @@ def brokers(judge: Judge) -> tuple[Broker, ...]:
     return rows
 
 
-def _broker(node: Node, cluster: rabbitmq.Cluster | None) -> Broker:
+def _broker(node: Node, cluster: rabbitmq.BrokerCluster | None) -> Broker:
     # A broker's own report comes first; without one, what the others report about it.
     self_report = node.broker.member(node.host) if node.broker else None
     member = self_report or (cluster.member(node.host) if cluster else None)
@@ -62,7 +62,7 @@ def _broker(node: Node, cluster: rabbitmq.Cluster | None) -> Broker:
     )
 
 
-def _state(node: Node, cluster: rabbitmq.Cluster | None) -> str:
+def _state(node: Node, cluster: rabbitmq.BrokerCluster | None) -> str:
     if node.unreachable is not None:
         return "unreachable"
     unit = node.services.get(UNIT, "active")
@@ -79,7 +79,7 @@ def _state(node: Node, cluster: rabbitmq.Cluster | None) -> str:
     return "drained" if self_report is not None and self_report.drained else RUNNING
 
 
-def _judge_majority(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.Cluster | None) -> None:
+def _judge_majority(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.BrokerCluster | None) -> None:
     running = cluster.running if cluster else ()
     if 2 * len(running) > len(rows) or judge.any_busy("brokers"):
         return
@@ -153,7 +153,7 @@ def _all_should_answer(judge: Judge) -> bool:
     )
 
 
-def _judge_copies(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.Cluster) -> None:
+def _judge_copies(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.BrokerCluster) -> None:
     lost = [queue for queue in cluster.queues or () if not queue.has_majority]
     if lost:
         away = sorted({name for queue in lost for name in queue.members if name not in queue.online})

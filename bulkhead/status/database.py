@@ -134,7 +134,7 @@ def _no_election(judge: Judge, views: list[Node]) -> None:
             )
 
 
-def _cluster(nodes: list[Node]) -> patroni.Cluster | None:
+def _cluster(nodes: list[Node]) -> patroni.PostgresCluster | None:
     """The leader's view of the cluster, or any member's if the leader has none."""
     views = sorted((node.patroni for node in nodes if node.patroni), key=lambda one: not one.writable)
     return views[0].cluster if views else None
@@ -236,7 +236,7 @@ def _not_streaming(
 
 
 def _judge_cluster(
-    judge: Judge, cluster: patroni.Cluster, leader: patroni.Member | None, nodes: list[Node]
+    judge: Judge, cluster: patroni.PostgresCluster, leader: patroni.Member | None, nodes: list[Node]
 ) -> None:
     host = leader.name if leader else nodes[0].host
     synchronous = [member for member in cluster.replicas if member.synchronous and member.running]

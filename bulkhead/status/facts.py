@@ -127,7 +127,7 @@ class Node:
     etcd: Etcd | None = None
     operations: Operations | None = None
     release: Release | None = None
-    broker: rabbitmq.Cluster | None = None  # this broker's view alone: see clusters()
+    broker: rabbitmq.BrokerCluster | None = None  # this broker's view alone: see clusters()
     critical: frozenset[str] | None = None  # queues that would have no majority without this broker
     metrics: rabbitmq.Metrics | None = None
     cache: valkey.Member | None = None
@@ -257,14 +257,14 @@ def queues_of(inventory: Inventory) -> Mapping[str, Mapping[str, Any]]:
     return found
 
 
-def clusters(nodes: Iterable[Node]) -> list[rabbitmq.Cluster]:
+def clusters(nodes: Iterable[Node]) -> list[rabbitmq.BrokerCluster]:
     """The cluster as each broker sees it, corrected by what each reports about its own replicas."""
     asked = list(nodes)
     critical = {node.host: node.critical for node in asked if node.critical is not None}
     return [rabbitmq.corrected(node.broker, critical) for node in asked if node.broker is not None]
 
 
-def seen_by_brokers(nodes: Iterable[Node]) -> rabbitmq.Cluster | None:
+def seen_by_brokers(nodes: Iterable[Node]) -> rabbitmq.BrokerCluster | None:
     """The cluster as the best informed broker sees it. While a broker is frozen, the management interfaces of
     all others wait for it (20 s and more); then this uses each broker's own metrics."""
     asked = list(nodes)

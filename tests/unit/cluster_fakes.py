@@ -95,7 +95,7 @@ def all_queues(**changes: dict[str, Any]) -> tuple[rabbitmq.Queue, ...]:
 
 def broker_cluster(
     asked: str = "mq1", queues: tuple[rabbitmq.Queue, ...] | None = None, **changes: dict[str, Any]
-) -> rabbitmq.Cluster:
+) -> rabbitmq.BrokerCluster:
     """As one broker sees it, with some members changed."""
     members = tuple(
         replace(
@@ -104,7 +104,7 @@ def broker_cluster(
         )
         for name in TIERS["brokers"]
     )
-    return rabbitmq.Cluster(asked, members, all_queues() if queues is None else queues)
+    return rabbitmq.BrokerCluster(asked, members, all_queues() if queues is None else queues)
 
 
 def outdated(nodes: Mapping[str, Node], **critical: frozenset[str] | None) -> dict[str, Node]:
@@ -178,8 +178,8 @@ def all_servers(hosts: Mapping[str, list[str]] = HOSTS, leader: str = "db1") -> 
     ]
 
 
-def cluster_of(names: list[str], leader: str | None = "db1") -> patroni.Cluster:
-    return patroni.Cluster(
+def cluster_of(names: list[str], leader: str | None = "db1") -> patroni.PostgresCluster:
+    return patroni.PostgresCluster(
         members=tuple(
             patroni.Member(
                 name=name,

@@ -46,12 +46,12 @@ class Cluster:
 
     def __init__(self) -> None:
         self.nodes: dict[str, Node] = {name: node(name) for name in BOTH}
-        self.told: rabbitmq.Cluster | None = broker_cluster()
+        self.told: rabbitmq.BrokerCluster | None = broker_cluster()
         self.done: list[str] = []
         self.failing: BaseException | None = None
         self.deaf = False  # workers do as they are told, and say otherwise
 
-    def look(self) -> tuple[Mapping[str, Node], rabbitmq.Cluster | None]:
+    def look(self) -> tuple[Mapping[str, Node], rabbitmq.BrokerCluster | None]:
         return self.nodes, self.told
 
     def _do(self, what: str, host: str, release: Release) -> str:

@@ -84,7 +84,7 @@ def require(inventory: Inventory, host: str | None) -> None:
         raise SettingsError(f"{host!r} is not a database host.", mend=f"Database hosts: {listed(names)}.")
 
 
-def cluster_of(nodes: Mapping[str, Node], members: Members) -> patroni.Cluster:
+def cluster_of(nodes: Mapping[str, Node], members: Members) -> patroni.PostgresCluster:
     """The cluster as its leader sees it. Raises RefusedError without exactly one leader, and while Patroni is
     paused."""
     leaders = [node for node in nodes.values() if node.patroni and node.patroni.writable]
@@ -102,7 +102,7 @@ def cluster_of(nodes: Mapping[str, Node], members: Members) -> patroni.Cluster:
     return cluster
 
 
-def why_unfit(name: str, nodes: Mapping[str, Node], cluster: patroni.Cluster) -> str:
+def why_unfit(name: str, nodes: Mapping[str, Node], cluster: patroni.PostgresCluster) -> str:
     """Why this standby does not have every commit, or could not lead. Empty if it could."""
     node = nodes.get(name)
     if node is None or node.unreachable is not None:
@@ -119,7 +119,7 @@ def why_unfit(name: str, nodes: Mapping[str, Node], cluster: patroni.Cluster) ->
     return ""
 
 
-def require_whole(nodes: Mapping[str, Node], members: Members) -> patroni.Cluster:
+def require_whole(nodes: Mapping[str, Node], members: Members) -> patroni.PostgresCluster:
     """The cluster, if every standby could lead and every member of etcd is healthy. Otherwise raises
     RefusedError: the loss of one more host would stop writes or lose commits."""
     cluster = cluster_of(nodes, members)

@@ -59,11 +59,11 @@ def plan(members: Members, host: str | None = None) -> Switchover | None:
     return Switchover(leader.name, candidate, _lag(candidate, cluster))
 
 
-def _lag(name: str, cluster: patroni.Cluster) -> int:
+def _lag(name: str, cluster: patroni.PostgresCluster) -> int:
     return next(each.lag_bytes or 0 for each in cluster.replicas if each.name == name)
 
 
-def _late(name: str, cluster: patroni.Cluster) -> str:
+def _late(name: str, cluster: patroni.PostgresCluster) -> str:
     lag = _lag(name, cluster)
     return (
         f"{name} is {byte_count(lag)} behind, and writes would wait for it" if lag > LAG_LIMIT_BYTES else ""
