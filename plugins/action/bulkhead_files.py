@@ -101,7 +101,8 @@ class ActionModule(ActionBase):
         templar = self._templar.copy_with_new_env(
             searchpath=[str(path) for place in places for path in (Path(place, "templates"), place)],
             available_variables={
-                "ansible_managed": constants.DEFAULT_MANAGED_STR,
+                # ansible-core 2.23 removes this setting.
+                "ansible_managed": getattr(constants, "DEFAULT_MANAGED_STR", "Ansible managed"),
                 **task_vars,
                 **entry.get("vars", {}),
             },

@@ -22,14 +22,14 @@ TYPES = {"string": str, "number": int}
 # Asks a port of the node itself over TLS; prints the status and the body.
 ASK = """
 import base64, http.client, json, ssl, sys
-address, port, path, password, pair = json.loads(sys.stdin.read())
+address, port, path, given, pair = json.loads(sys.stdin.read())
 context = ssl.create_default_context(cafile='/etc/bulkhead/pki/ca.crt')
 context.check_hostname = False
 if pair:
     context.load_cert_chain('/etc/bulkhead/pki/node.crt', '/etc/bulkhead/pki/node.key')
 connection = http.client.HTTPSConnection(address, port, context=context, timeout=10)
-login = base64.b64encode(f'operator:{password}'.encode()).decode()
-connection.request('GET', path, headers={'Authorization': 'Basic ' + login} if password else {})
+login = base64.b64encode(given.encode()).decode()
+connection.request('GET', path, headers={'Authorization': 'Basic ' + login} if given else {})
 answer = connection.getresponse()
 print(answer.status)
 print(answer.read().decode())
@@ -114,11 +114,11 @@ def test_it_listens_on_every_virtual_address_whoever_owns_it(host: testinfra.hos
 
 def test_statistics_and_metrics_need_the_password(host: testinfra.host.Host, address: str) -> None:
     assert run(host, ASK, address, 8404, "/metrics", "", False).stdout.split("\n")[0] == "401"
-    password = variables(host)["haproxy_stats_password"]
-    status, metrics = run(host, ASK, address, 8404, "/metrics", password, False).stdout.split("\n", 1)
+    login = "operator{login_suffix}:{haproxy_stats_password}".format_map(variables(host))
+    status, metrics = run(host, ASK, address, 8404, "/metrics", login, False).stdout.split("\n", 1)
     assert status == "200"
     assert "haproxy_server_status{" in metrics
-    page = run(host, ASK, address, 8404, "/", password, False).stdout
+    page = run(host, ASK, address, 8404, "/", login, False).stdout
     assert "Statistics Report" in page
 
 

@@ -99,6 +99,7 @@ class Cluster:
         self.held = False
 
     def switch(self, leader: str, candidate: str, seconds: float) -> str:
+        assert seconds > 0
         assert self.held
         self.log.append(f"{leader} to {candidate}")
         if not self.refusal:

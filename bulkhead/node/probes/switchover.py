@@ -5,11 +5,12 @@ the primary, and otherwise the reason. Patroni's own answer can be a second late
 """
 
 import contextlib
+import http.client
 import ssl
 import sys
 import threading
 import time
-import urllib.request
+import urllib.parse
 
 import psycopg2
 import yaml
@@ -37,15 +38,16 @@ def let_work_finish() -> None:
             time.sleep(POLL_SECONDS)  # between two looks
 
 
-def answers(url: str, context: ssl.SSLContext) -> bool:
-    opener = urllib.request.build_opener(
-        urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
-    )
+def is_primary(address: str, context: ssl.SSLContext) -> bool:
+    """By the question that the load balancers ask."""
+    connection = http.client.HTTPSConnection(address, timeout=ANSWER_SECONDS, context=context)
     try:
-        opener.open(urllib.request.Request(url, method="OPTIONS"), timeout=ANSWER_SECONDS).close()
-    except OSError:
+        connection.request("OPTIONS", "/primary")
+        return connection.getresponse().status == http.client.OK
+    except (OSError, http.client.HTTPException):
         return False
-    return True
+    finally:
+        connection.close()
 
 
 def switch(candidate: str, seconds: float) -> str:
@@ -67,7 +69,7 @@ def switch(candidate: str, seconds: float) -> str:
     let_work_finish()
     threading.Thread(target=request, daemon=True).start()
     end = time.monotonic() + seconds
-    while not answers(urls[candidate].removesuffix("patroni") + "primary", context):
+    while not is_primary(urllib.parse.urlsplit(urls[candidate]).netloc, context):
         if refusals or time.monotonic() > end:
             return refusals[0] if refusals else f"it does not lead after {seconds:g} s"
         time.sleep(POLL_SECONDS)  # between two looks
