@@ -1,7 +1,7 @@
 """Modules under the names that they had in 0.1.0: they can still be imported, with a warning.
 
 `MODULES` lists modules and packages. `PARTS` lists modules that were split: their names are found in all
-parts. `NAMES` lists what has another module or name than before.
+parts. `NAMES` lists objects that were moved or renamed.
 """
 
 from __future__ import annotations
@@ -142,7 +142,7 @@ NAMES = {
 
 
 def moved(name: str) -> str | None:
-    """Today's name of a module of 0.1.0; None if `name` is not an old one."""
+    """The current name of a module of 0.1.0; None if `name` is not an old one."""
     root, *parts = name.split(".")
     if root != "bulkhead":
         return None
@@ -165,7 +165,7 @@ class Finder(MetaPathFinder):
 
 
 class Loader(InspectLoader):
-    """Both names stand for one module, so that what is set in it is set for all who import it."""
+    """Binds both names to one module, so that every importer sees the same attributes."""
 
     def __init__(self, new: str) -> None:
         self._new = new

@@ -1,4 +1,5 @@
-"""Programs that run on hosts. Python's standard library only; nothing else of Bulkhead is there.
+"""Programs that run on hosts. They use Python's standard library; the rest of Bulkhead is not installed
+there.
 
 Role tasks install them with the filter `node_programs` (plugins/filter/node_programs.py).
 """

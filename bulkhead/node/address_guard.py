@@ -35,24 +35,24 @@ from bulkhead.node.owners import REPORTS, Owners
 
 ROOM = Path("/run/keepalived")
 YIELD = ROOM / "yield"
-# keepalived's own check of HAProxy touches it each time that it is started: keepalived is awake.
+# keepalived's HAProxy check touches this file at each run, which proves that keepalived is awake.
 MARK = ROOM / "awake/mark"
 
 TICK_SECONDS = 0.05
-LIFETIME_SECONDS = 1  # the kernel's smallest; it acts on it within another 0.3 s
+LIFETIME_SECONDS = 1  # the kernel's minimum; it removes the address up to 0.3 s later
 FOR_EVER = 2**32 - 1
 # After a crash of this program: longer than systemd takes to restart it on a busy host, and not for ever.
 RESTART_SECONDS = 10
 AWAKE_SECONDS = 0.9  # a mark may be late by one check that hangs
 LATE_SECONDS = 0.6  # between two ticks: frozen, or starved
-# A peer that is silent for so long: keepalived takes what it had 0.3 s after its last word, at the earliest.
+# Silence after which a peer is suspect. keepalived takes over at least 0.3 s after the peer's last message.
 SUSPECT_SECONDS = 0.2
-# What a witness passes on is from a peer that lives: less than the silence that makes one ask.
+# A relayed claim this recent proves that the peer is alive. Must be less than SUSPECT_SECONDS.
 FRESH_SECONDS = 0.15
-ANNOUNCE_SECONDS = 1.0  # after a contest that was won: neighbours may have learned the other one
+ANNOUNCE_SECONDS = 1.0  # after winning a conflict: neighbours may have cached the other owner
 LOST_SECONDS = 1.0
-REPORT_SECONDS = 0.25  # between reports to cloud-addresses without news
-LONGEST_MESSAGE = 65_535  # of UDP: one that is cut short would be no message
+REPORT_SECONDS = 0.25  # between reports to cloud-addresses when nothing changes
+LONGEST_MESSAGE = 65_535  # UDP's maximum, because a truncated message cannot be parsed
 
 
 @dataclass
@@ -65,7 +65,7 @@ class Claim:
 
 @dataclass
 class Guard:
-    """The decisions, without the clock and the network. Seconds are those since boot, sleep included."""
+    """Decides which addresses to keep, without I/O. Times are seconds since boot, sleep included."""
 
     node: str
     peers: list[str]
@@ -106,7 +106,7 @@ class Guard:
     def tick(self, now: float, mark: float, present: set[str]) -> tuple[set[str], set[str]]:
         """(addresses to renew, addresses to give up). `mark` is when keepalived last was awake."""
         if now - self.ticked > LATE_SECONDS:
-            # What was in force before the sleep is not any more. keepalived is to know it first: two checks.
+            # State from before the freeze is stale. Wait for two checks, so that keepalived notices first.
             self.marks_needed = 2
             self.direct = dict.fromkeys(self.peers, now)
             self.heard = dict.fromkeys(self.witnesses, now)
@@ -136,7 +136,7 @@ class Guard:
         }
 
     def announced(self, now: float) -> set[str]:
-        """Addresses that the other had as well a moment ago."""
+        """Addresses to announce again, because a peer also owned them a moment ago."""
         return {name for name, until in self.contested.items() if now < until and name in self.since}
 
     def yields(self, name: str, peer: str, theirs: float, now: float) -> bool:
@@ -154,7 +154,7 @@ class Guard:
         return {name: round(now - began, 3) for name, began in self.since.items()}
 
     def owners(self) -> Owners:
-        """What was known at the last tick. cloud-addresses ignores an old one, from before a freeze."""
+        """The owners as of the last tick. cloud-addresses ignores a stale report from before a freeze."""
         silence = {
             peer: self.ticked - self.newest[peer].at if peer in self.newest else LOST_SECONDS + 1
             for peer in self.peers
@@ -162,7 +162,7 @@ class Guard:
         return Owners(
             at=self.ticked,
             here=frozenset(self.since),
-            # keepalived takes what a dead one had a moment later than that.
+            # keepalived takes over a dead peer's addresses shortly after SUSPECT_SECONDS.
             elsewhere=frozenset(
                 name
                 for peer in self.peers
@@ -183,7 +183,7 @@ CHANGES = 0x10 | 0x100  # of addresses, of both families
 
 
 class Kernel:
-    """Addresses through netlink: a program for each would be started thirty times a second."""
+    """Manages addresses through netlink, to avoid starting thirty processes a second."""
 
     def __init__(self) -> None:
         self.socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
@@ -197,9 +197,9 @@ class Kernel:
         self.looked: dict[tuple[int, str], int] = {}
 
     def present(self) -> dict[tuple[int, str], int]:
-        """(number of the interface, address), and when the kernel made it"""
+        """The creation time of each address, by (interface index, address)."""
         self.gone()
-        self.lost, self.missed = set(), False  # what went before is not in the answer
+        self.lost, self.missed = set(), False  # the listing already reflects earlier removals
         self.looked = self.all()
         return self.looked
 
@@ -229,7 +229,7 @@ class Kernel:
         return (index, str(ipaddress.ip_address(values[LOCAL] if LOCAL in values else values[ADDRESS]))), made
 
     def gone(self) -> set[tuple[int, str]]:
-        """Addresses that were removed since the last look."""
+        """Addresses that were removed since the last call of present()."""
         while True:
             try:
                 data = self.changes.recv(65536)
@@ -245,10 +245,9 @@ class Kernel:
                 data = data[(length + 3) & ~3 :]
 
     def renew(self, address: str, index: int, seconds: int = LIFETIME_SECONDS) -> None:
-        """Renew an address that was there at the last look. The kernel would add a missing one, so if
-        keepalived has removed it since, it is removed again: otherwise it would have two owners for good.
-        If the kernel could not report every change, an address that is newer than the last look counts as
-        removed."""
+        """Renew an address that present() last returned. The kernel would add a missing one, so if keepalived
+        has removed it since, it is removed again: otherwise it would have two owners for good. If the kernel
+        could not report every change, an address that is newer than that call counts as removed."""
         self.change(NEW_ADDRESS, REQUEST | ACKNOWLEDGE | REPLACE, address, index, seconds)
         where = (index, str(ipaddress.ip_interface(address).ip))
         if where in self.gone() or (self.missed and self.all().get(where) != self.looked.get(where)):
@@ -303,8 +302,8 @@ def now() -> float:
 class Marks:
     """When keepalived was last awake, on the same clock as now().
 
-    A mark is the same one until its file's time changes: turned into this clock's time anew at each look, it
-    would be a little different each time.
+    The file's time is converted only when it changes. Each conversion gives a slightly different result,
+    which would look like a new mark.
     """
 
     def __init__(self) -> None:
@@ -324,7 +323,7 @@ class Network:
         self.node, self.port = settings["node"], settings["port"]
         self.peers, self.witnesses = settings["peers"], settings["witnesses"]
         self.names = {address: name for name, address in {**self.peers, **self.witnesses}.items()}
-        # From its own address and no other: that is how it is known.
+        # Peers and witnesses identify this host by its source address.
         self.socket = socket.socket(family_of(settings["address"]), socket.SOCK_DGRAM)
         self.socket.bind((settings["address"], self.port))
 
@@ -416,20 +415,20 @@ def main(arguments: list[str]) -> int:
             network.tell(guard.claim(now()))
             network.listen(guard, TICK_SECONDS)
     except SystemExit:
-        # Whoever ends it on purpose starts it again, and on a busy node that takes longer than a lifetime.
+        # A restart follows a deliberate stop, and on a busy node it takes longer than an address's lifetime.
         seconds = FOR_EVER
         raise
     finally:
-        # Who has just woken up renews nothing, and ends with nothing renewed.
+        # Renew nothing right after a freeze, not even on exit.
         if now() - guard.ticked <= LATE_SECONDS:
-            # When the node goes down, keepalived has just taken them away: only what is still there.
-            kernel = Kernel()  # with no half-read answer
+            # At shutdown keepalived has just removed addresses, so renew only those that remain.
+            kernel = Kernel()  # a new socket has no half-read answer
             for name, index in interfaces({name: addresses[name] for name in renewed}, kernel).items():
                 kernel.renew(addresses[name]["address"], index, seconds)
 
 
 def interfaces(addresses: dict[str, dict[str, str]], kernel: Kernel) -> dict[str, int]:
-    """The addresses that are here, and the number of the interface of each."""
+    """The interface index of each virtual address on this host, by name."""
     indexes = {name: index for index, name in socket.if_nameindex()}
     found = kernel.present()
     return {

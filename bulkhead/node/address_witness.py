@@ -15,7 +15,7 @@ import time
 from typing import Any
 
 FORGET_SECONDS = 5.0
-LONGEST_MESSAGE = 65_535  # of UDP: one that is cut short would be no message
+LONGEST_MESSAGE = 65_535  # UDP's maximum, because a truncated message cannot be parsed
 
 
 class Board:

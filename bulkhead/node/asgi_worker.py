@@ -1,12 +1,12 @@
 """The Gunicorn worker of ASGI pools: it gates releases, and sends websockets to the next one.
 
-HAProxy (the request queue) opens a connection for each request. A process accepts as many as it has places
+HAProxy (the request queue) opens a connection for each request. A process accepts as many as it has slots
 for, so that a busy process leaves requests to the others. Websockets and event streams are open for hours and
-mostly idle: they need no place.
+mostly idle: they take no slot.
 
 A request ends when HAProxy gives it up after `timeout_seconds`. The application learns that its client has
-gone. After the same time again, Gunicorn cancels it (asgi_disconnect_grace_period). What runs even then is a
-thread that hangs, which only the end of its process ends.
+gone. After the same time again, Gunicorn cancels it (asgi_disconnect_grace_period). A request that still runs
+then is a hung thread, which ends only with its process.
 """
 
 from __future__ import annotations
@@ -99,7 +99,7 @@ class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is in releases
         return passed
 
     def restart(self) -> None:
-        """Has the client of a websocket connect again. The application gets `websocket.disconnect`."""
+        """Asks the websocket's client to reconnect. The application gets `websocket.disconnect`."""
         if self.websocket is not None and self.ending is None:
             close = self.websocket({"type": "websocket.close", "code": SERVICE_RESTART, "reason": "restart"})
             self.ending = asyncio.ensure_future(close)
@@ -114,7 +114,7 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         self.shared: list[Any] = []
         self.accepting = False
         self.connections: set[Connection] = set()
-        self.requests: set[Connection] = set()  # those that need a place
+        self.requests: set[Connection] = set()  # connections that take a slot
         super().run()
 
     # --- requests ---
@@ -131,7 +131,7 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         self.end_hung_requests()
 
     def listen(self) -> None:
-        """Accepts connections while there is a place for a request."""
+        """Accepts connections while a request slot is free."""
         wanted = self.alive and len(self.requests) < self.worker_connections
         if wanted == self.accepting:
             return
@@ -215,4 +215,4 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         await asyncio.sleep(0)  # the connections are lost in the loop's next round
         await super()._shutdown()
         if self.connections:
-            os._exit(0)  # an orderly exit would wait for what hangs
+            os._exit(0)  # an orderly exit would wait for hung threads

@@ -67,7 +67,7 @@ def mount(disk: str, data: Mapping[str, str]) -> None:
 
 def own(source: Path, user: str, home: str) -> None:
     """Gives the data to the user of its package. Packages leave an existing directory as it is, and the user
-    may have another number than on the host before."""
+    may have a different UID than on the previous host."""
     try:
         pwd.getpwnam(user)
     except KeyError:

@@ -31,7 +31,7 @@ _MISSING_SETTING = re.compile(
 _MISSING_FIELD = re.compile(r"^\s*(\w+)\n\s+Field required \[type=missing", re.MULTILINE)  # pydantic-settings
 _OS = re.compile(r'<frozen os>"|/os\.py"')
 
-# What pip quotes of a package's own build.
+# The output of a package's build, as pip quotes it.
 _BUILD = re.compile(r"\[\d+ lines? of output\]\n(.*?)\n\s*\[end of output\]", re.DOTALL)
 # Lines that name a cause without a traceback. The first pattern that matches wins.
 _LINES = (
@@ -60,7 +60,7 @@ class Cause:
 
 
 def find_cause(output: str) -> Cause | None:
-    """The cause in one line, and the fix if it is known. None if this knows no error in the output."""
+    """The cause in one line, and the fix if it is known. None if the output has no known error."""
     lines = output.splitlines()
     check = next((found for line in lines if (found := _CHECK.match(line))), None)
     if check and int(check["status"]) < 500:
@@ -98,7 +98,7 @@ def _error(output: str, lines: Sequence[str]) -> Cause | None:
 
 
 def _sentence(lines: Sequence[str], pattern: str) -> str:
-    """The line from the pattern on. One that ends with a colon needs the next line that is no heading."""
+    """The line from the pattern on. One that ends with a colon needs the next line that is not a heading."""
     found = re.search(pattern, lines[0])
     text = found[0] if found else lines[0]
     following = (line for line in lines[1:] if line.strip() and not line.rstrip().endswith(":"))
@@ -120,7 +120,7 @@ class _Raised:
     type: str
     text: str
     details: str  # the lines after the first
-    frames: Sequence[str]  # the line of each one's file
+    frames: Sequence[str]  # the `File ...` line of each frame
     chained: bool  # to the exception before
 
     @property
@@ -139,7 +139,7 @@ def _tracebacks(lines: Sequence[str]) -> Iterator[_Raised]:
         chained = chained or line.strip().startswith(_CHAINED)
         if _TRACEBACK not in line:
             continue
-        # The lines of a traceback are deeper than its end. A log may have indented all of it.
+        # Frames are indented more than the exception's line. A log may indent the whole traceback.
         margin = len(line) - len(line.lstrip()) if line.strip() == _TRACEBACK else 0
         frames = []
         while index < len(lines) and lines[index][margin : margin + 1] in (" ", ""):
@@ -163,8 +163,8 @@ def _starts_anew(line: str) -> bool:
 
 
 def _decisive(tracebacks: Iterator[_Raised]) -> _Raised | None:
-    """Of the last chain of exceptions, the last one with the application's own code: a library may fail once
-    more while it handles that one."""
+    """The last exception of the last chain that involves the application's code. A library may raise another
+    one while handling it."""
     chain: list[_Raised] = []
     for each in tracebacks:
         if each.type.rpartition(".")[2] not in _FOLLOWS:

@@ -1,4 +1,4 @@
-"""What load balancers need of a cloud: to know where it sends the packets of an address, and to change that.
+"""The interface to a cloud: reads and changes where it sends the packets of an address.
 
 Each cloud is one module. It is the only one that knows the cloud's API, and its library.
 """
@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 @dataclass(frozen=True)
 class CloudAddress:
-    """A virtual address, and the cloud's own names for what leads to it."""
+    """A virtual address, and the cloud's IDs of the resources that route to it."""
 
     name: str
     address: str
@@ -30,7 +30,7 @@ class CloudError(Exception):
 
 
 class Cloud(Protocol):
-    """Calls end after some seconds, and raise a CloudError."""
+    """Calls time out after a few seconds and raise CloudError."""
 
     def place(self, address: CloudAddress) -> str:
         """The network interface that gets the address's packets; "" for none."""

@@ -1,9 +1,8 @@
 """Has the cloud send the packets of virtual addresses to their owner: cloud-addresses SETTINGS
 
 In a cloud's network an address moves only by the cloud's API. This program runs on every load balancer.
-address-guard tells it which addresses keepalived has here. For each of them it compares what the cloud says
-with what must be, again and again, and corrects it. So a call that was lost, or came late from another load
-balancer, is repaired within seconds.
+address-guard tells it which addresses keepalived has here. For each of them it polls the cloud's routing and
+corrects it. So a call that was lost, or came late from another load balancer, is repaired within seconds.
 
 After a split both load balancers may own an address. Then the one that lost it in the cloud waits before it
 takes it back, longer each time.
@@ -32,8 +31,8 @@ from bulkhead.node.owners import REPORTS, Owners
 
 STATE = REPORTS.with_name("state.json")
 
-LOOK_SECONDS = 5.0  # between two looks of the owner at the cloud
-# A standby looks too: its connection and its credentials are then ready for a takeover.
+LOOK_SECONDS = 5.0  # how often the owner polls the cloud
+# A standby polls too: its connection and its credentials are then ready for a takeover.
 STANDBY_SECONDS = 30.0
 CONFIRM_SECONDS = 1.0  # after a call: the API may answer with the old state for a moment
 # The guard reports several times a second. An old report is from before a freeze.
@@ -46,7 +45,7 @@ LOOK, TAKE = "look", "take"
 
 @dataclass(frozen=True)
 class Seen:
-    """What one load balancer knows of one address, for `bulkhead status`."""
+    """The state of one address on one load balancer, for `bulkhead status`."""
 
     owner: bool  # keepalived has the address here
     here: bool | None  # the cloud sends its packets here; None: not known
@@ -65,7 +64,7 @@ class Keeper:
     jitter: Callable[[], float] = random.random
     owner: bool = False
     place: str | None = None
-    confirmed: bool = False  # the cloud sent the packets here at a look since the address came here
+    confirmed: bool = False  # since the takeover, a poll showed that the cloud sends packets here
     look_at: float = 0.0
     retry_at: float = 0.0
     failures: int = 0
@@ -74,12 +73,12 @@ class Keeper:
     problem: str = ""
 
     def next(self, owners: Owners, now: float) -> str:
-        """What to do now: LOOK, TAKE or nothing."""
+        """The next step: LOOK, TAKE or nothing."""
         if now - owners.at > FRESH_SECONDS:
             return ""
         owner = self.name in owners.here
         if owner != self.owner:
-            # What the cloud said before is no reason not to take it: a late call may be under way.
+            # Forget the last known routing: a late call from another host may still change it.
             self.owner, self.place, self.confirmed = owner, None, False
             self.retry_at = self.contest_until = 0.0
             self.failures = self.contests = 0
@@ -98,7 +97,7 @@ class Keeper:
     def looked(self, place: str, owners: Owners, now: float) -> None:
         self.succeeded()
         if self.owner and self.confirmed and place != self.interface and owners.silent:
-            # Another one has taken it, so that one is alive, and does not hear this one.
+            # A peer has taken the address, so it is alive but does not hear this host.
             self.contests += 1
             self.contest_until = now + self.grown(CONTEST_SECONDS, self.contests, LONGEST_CONTEST_SECONDS)
         self.confirmed = self.owner and place == self.interface
@@ -118,7 +117,7 @@ class Keeper:
         self.retry_at = now + self.grown(RETRY_SECONDS, self.failures, LONGEST_RETRY_SECONDS)
 
     def grown(self, seconds: float, times: int, longest: float) -> float:
-        """Twice as long each time, and a random part more, so that two do not act at the same moment."""
+        """Exponential backoff with jitter, so that two hosts do not act at the same moment."""
         return float(min(longest, seconds * 2 ** min(times - 1, 16)) * (1 + self.jitter()))
 
     def seen(self, owners: Owners, now: float) -> Seen:
@@ -130,7 +129,7 @@ class Keeper:
 
 @dataclass
 class Board:
-    """The guard's last report, and what is known of each address."""
+    """The guard's last report, and the state of each address."""
 
     owners: Owners = field(default_factory=Owners)
     seen: dict[str, Seen] = field(default_factory=dict)

@@ -122,7 +122,7 @@ class Aws:
             self._call("create_route", **route)
 
     def _client(self) -> Any:
-        """Made once: that takes a second or two. One without credentials would never get any."""
+        """The cached client; creating it takes a second or two. One without credentials never gets any."""
         with self._making:
             if self._made is None:
                 core = botocore.session.Session()

@@ -16,7 +16,7 @@ LOOK_SECONDS = 1.0
 
 
 def program_of(words: Sequence[str], environment: Mapping[str, str]) -> str:
-    """The path of the program. Ends this one with a message if there is none."""
+    """The path of the program. Exits with a message if it is not found."""
     path = environment.get("PATH", os.defpath)
     if found := shutil.which(words[0], path=path):
         return found
@@ -40,7 +40,7 @@ class Command:
         self.end()
 
     def end(self) -> None:
-        """Asks it to end. Only once: Celery and others take a second signal for an order to leave at once."""
+        """Sends SIGTERM only once: Celery and others exit immediately on a second signal."""
         if self._pid and not self._asked_to_end:
             self._asked_to_end = True
             self._process.terminate()
@@ -61,7 +61,7 @@ class Command:
         finally:
             os.close(handle)
         code = self._process.wait()
-        self.kill()  # what it has left behind
+        self.kill()  # any remaining child processes
         return code
 
 

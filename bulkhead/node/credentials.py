@@ -32,7 +32,7 @@ class Credential:
 
 
 def separated(text: str, variables: Mapping[str, str] | None = None) -> tuple[str, list[Credential]]:
-    """The text without the credentials in its URLs, and these. `variables`: values for `${NAME}`."""
+    """The text without the credentials in its URLs, and those credentials. `variables` fills `${NAME}`."""
     known = variables or {}
     found = []
 

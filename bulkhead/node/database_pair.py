@@ -28,7 +28,7 @@ LATER = f"{SCHEMA}.later"  # in the cluster: commands that wait for the end of t
 
 CONNECT_SECONDS = 5
 END_SECONDS = 5
-# Writers wait behind a try for so long, if a transaction in front of it does not end.
+# The longest time that one lock attempt blocks writers, if an earlier transaction stays open.
 LOCK_SECONDS = 3.0
 LOCK_TRIES = 5
 POLL_SECONDS = 0.005
@@ -58,7 +58,7 @@ UNLOGGED = {
     "pg_stat_statements.track": "none",
 }
 
-# Tables whose rows move: ordinary ones, and each partition for itself.
+# Tables whose rows move: ordinary ones, and each partition separately.
 TABLES = f"""
     SELECT format('%I.%I', n.nspname, c.relname), greatest(c.reltuples, 0)::bigint, pg_table_size(c.oid),
            c.oid::bigint
@@ -125,7 +125,7 @@ class Side:
         ]
 
     def keep_out_of_logs(self) -> None:
-        """From now on, no log has this session's statements."""
+        """Turns off the logging of this session's statements."""
         for name, value in UNLOGGED.items():
             prefer(self._connection, name, value)
 
@@ -133,8 +133,8 @@ class Side:
 
     @property
     def _whose(self) -> str:
-        """Whose sessions are read-only while the other side has the users. In the cluster only the
-        application's, in the source everyone's."""
+        """The ALTER prefix that selects which sessions become read-only: the application's in the cluster,
+        all in the source."""
         database = self.quoted(self.database)
         if self.cluster:
             return f"ALTER ROLE {self.quoted(self.owner)} IN DATABASE {database}"
@@ -158,7 +158,7 @@ class Side:
         return "default_transaction_read_only=on" in (settings or ())
 
     def end_sessions(self) -> None:
-        """Ends the users' sessions, so that new ones get the settings of now."""
+        """Ends the users' sessions, so that new ones get the current settings."""
         users = (
             "FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'"
             " AND application_name <> 'bulkhead'"
@@ -177,7 +177,7 @@ class Side:
         return bool(self.rows(f"{OURS} AND subname = %s", lane))
 
     def drop_subscription(self, lane: str) -> None:
-        """Leaves the slot at the other end."""
+        """Drops the subscription, but keeps its slot on the publisher."""
         if self.has_subscription(lane):
             self.run(f"ALTER SUBSCRIPTION {lane} DISABLE")
             self.run(f"ALTER SUBSCRIPTION {lane} SET (slot_name = NONE)")
@@ -233,11 +233,11 @@ class Refused(Exception):
 
 
 class Late(Refused):
-    """Something did not happen in time."""
+    """A wait timed out."""
 
 
 def prefer(connection: Any, name: str, value: str) -> None:
-    """Sets it if this user may: administrators of managed services may not set all."""
+    """Sets a parameter if permitted: administrators of managed services cannot set all of them."""
     with contextlib.suppress(errors.InsufficientPrivilege), connection.cursor() as cursor:
         cursor.execute(f"SET {name} = %s", (value,))
 
@@ -247,7 +247,7 @@ def until(condition: Any, seconds: float, what: str = "") -> None:
     while not condition():
         if time.monotonic() > end:
             raise Late(what)
-        time.sleep(POLL_SECONDS)  # between two looks at a condition
+        time.sleep(POLL_SECONDS)  # polling interval
 
 
 def caught_up(out: Side, into: Side, seconds: float) -> float:
@@ -264,8 +264,8 @@ def caught_up(out: Side, into: Side, seconds: float) -> float:
 
 @contextmanager
 def writers_held(side: Side, tables: Sequence[str], *, limit_seconds: float) -> Iterator[tuple[Any, float]]:
-    """Writers wait, and readers do not, while the block runs. Gives a cursor of the session that holds them,
-    and when that began. If this program or its host dies, the session ends, and the writers go on."""
+    """Blocks writers, but not readers. Yields the locking session's cursor and the time when locking began.
+    If this program or its host dies, the session ends and the writers continue."""
     connection = side.connect()
     try:
         prefer(connection, "idle_in_transaction_session_timeout", f"{limit_seconds:g}s")
@@ -280,7 +280,7 @@ def writers_held(side: Side, tables: Sequence[str], *, limit_seconds: float) -> 
 
 
 def _lock(connection: Any, cursor: Any, side: Side, tables: Sequence[str]) -> float:
-    """Between two tries the writers go on."""
+    """Locks the tables and returns when that attempt began. Writers continue between attempts."""
     for _ in range(LOCK_TRIES):
         began = time.monotonic()
         try:

@@ -48,7 +48,7 @@ class Gateway:
         return bool(self._ask("GET", "/health")[1].get("health") == "true")
 
     def version(self) -> str:
-        """Of the member's program. Empty if it does not answer."""
+        """The member's etcd version. Empty if it does not answer."""
         try:
             return str(self._ask("GET", "/version")[1].get("etcdserver", ""))
         except OSError:
@@ -59,7 +59,7 @@ class Gateway:
         if status == http.client.OK:
             return answer
         reason = answer.get("message") or answer.get("error") or f"status {status}"
-        # Without a majority a member answers only after it has waited in vain.
+        # Without a majority a member answers only after its own timeout.
         if status >= http.client.INTERNAL_SERVER_ERROR:
             raise ConnectionError(f"{path}: {reason}")
         raise EtcdError(f"{path}: {reason}", answer.get("code"))

@@ -1,8 +1,8 @@
 """The Gunicorn worker of WSGI pools: it gates releases, and ends requests that no client waits for.
 
-A thread cannot be ended, a process can. If a request still runs when the request queue has given it up after
-`timeout_seconds`, its process accepts nothing new and another one starts in its place. The old process exits
-when its other requests have finished.
+Only a process can be killed, not a thread. If a request still runs when the request queue has given it up
+after `timeout_seconds`, its process accepts nothing new and another one starts in its place. The old process
+exits when its other requests have finished.
 """
 
 from __future__ import annotations

@@ -7,8 +7,8 @@ hand-over keep ADDRESS SECONDS       old owner: its connections stay valid when 
 hand-over carry ADDRESS PEER SECONDS new owner: packets of connections that it does not know go to PEER
 hand-over hold NAME SECONDS          keepalived gives the address NAME up, for no longer than that
 hand-over unhold NAME
-hand-over end ADDRESS                new owner: nothing is carried any more
-hand-over drop ADDRESS               old owner: cuts what is left, and the address is gone
+hand-over end ADDRESS                new owner: stop forwarding packets to PEER
+hand-over drop ADDRESS               old owner: close the remaining connections, remove the address
 
 Everything that an operation adds expires, in the kernel (a timeout of an nftables element, the lifetime of an
 address) or by a timer of systemd. So a controller or a host that dies in the middle leaves nothing behind.
@@ -35,12 +35,12 @@ MEMBERS = Path("/etc/keepalived/address-guard.json")
 HOLD = Path("/run/keepalived/hold")
 HAPROXY = Path("/etc/haproxy")
 TABLE = ("inet", "bulkhead_hand_over")
-# Ahead of the local table, which makes room: that is where a packet to one's own address ends otherwise.
+# Rule priorities. The local table moves behind ours, or it would take all packets to this host's addresses.
 FIRST, LOCAL = 10, 100
 FIRST_ROUTES = 6200  # number of the first peer's routing table, and its mark
-# networkd removes rules and routes that it did not lay, but for the kernel's own.
+# networkd removes rules and routes that it did not create, except the kernel's own.
 OURS = ("protocol", "kernel")
-# Directory of its configuration; a file there adds to the one that an interface has, wherever that is.
+# networkd's configuration. A drop-in here extends an interface's file, wherever that file is.
 NETWORKD = Path("/etc/systemd/network")
 KEEP = """\
 # Written by hand-over: when networkd is restarted, virtual addresses stay.
@@ -51,14 +51,15 @@ REVERSE_PATHS = Path("/proc/sys/net/ipv4/conf")
 CONNTRACK = Path("/proc/sys/net/netfilter/nf_conntrack_max")
 # The kernel's own value counts, not the file that should have set it.
 SETTINGS = {
-    # Early demultiplexing would find what is left of a closed connection here (it stays for 60 s), and the
-    # kernel silently drops what it was to forward and has found a socket for. It governs IPv6 as well.
+    # Early demultiplexing would find the socket of a closed connection, which stays for 60 s. The kernel
+    # silently drops a packet with a socket instead of forwarding it. The setting also applies to IPv6.
     4: {"conf/all/arp_ignore": "1", "conf/all/arp_announce": "2", "ip_forward": "1", "tcp_early_demux": "0"},
     6: {"conf/all/forwarding": "1"},
 }
-# One that HAProxy has closed may still have most of an answer to send. With several states `ss` names each.
+# A connection that HAProxy has closed may still have most of a response to send. `ss` prints the state column
+# only if it is given several states.
 OPEN = ("established", "fin-wait-1", "close-wait", "closing", "last-ack")
-MARGIN_SECONDS = 5  # the kept address outlives what sends packets to it
+MARGIN_SECONDS = 5  # the kept address outlives the peer's forwarding rule
 COMMAND_SECONDS = 10
 SECONDS_LIMIT = 86_400
 NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
@@ -87,7 +88,7 @@ def nft(*words: str, check: bool = True) -> str:
 
 
 def peers() -> list[dict[str, Any]]:
-    """Own addresses of the others with their interfaces, in an order that is the same at each call."""
+    """The peers' host addresses and interfaces, in a stable order."""
     found: list[dict[str, Any]] = json.loads(PEERS.read_text())
     return found
 
@@ -121,7 +122,7 @@ def families() -> list[int]:
 
 
 def wrong_settings() -> dict[Path, str]:
-    """Kernel settings that are in the way, and what each has to be."""
+    """The required value of each kernel setting that is wrong."""
     wrong = {
         path: value
         for family in {4, *families()}
@@ -158,7 +159,7 @@ def lay() -> None:
         for rule in wanted_rules(family):
             if (*rule, "kernel") not in there:
                 ip(family, "rule", "add", *selector(rule), *OURS)
-        # Last, so that there is no moment without one: the rule in the way, and those of an earlier version.
+        # Delete the original local rule and rules of earlier versions last, so that one always applies.
         for preference, mark, table, protocol in there:
             rule = (preference, mark, table)
             if rule == (0, None, "local") or (rule in wanted_rules(family) and protocol != "kernel"):
@@ -169,7 +170,7 @@ Rule = tuple[int, str | None, str]  # preference, mark, table
 
 
 def rules(family: int) -> list[tuple[int, str | None, str, str]]:
-    """Each rule of the kernel, and the protocol that it was laid with."""
+    """Each rule of the kernel, and the protocol that it was created with."""
     return [
         (each["priority"], each.get("fwmark"), each["table"], each.get("protocol", "unspec"))
         for each in json.loads(ip(family, "-json", "-details", "rule", "show"))
@@ -203,7 +204,8 @@ def keep_file(name: str) -> Path:
 
 
 def keep_addresses() -> None:
-    """networkd removes addresses that it did not give, when it is restarted or its configuration changes."""
+    """networkd removes addresses that it did not assign, when it is restarted or its configuration
+    changes."""
     wanted = [keep_file(name) for name in network_files().values()]
     written = [file for file in wanted if not file.exists() or file.read_text() != KEEP]
     for file in written:
@@ -214,7 +216,7 @@ def keep_addresses() -> None:
 
 
 def missing() -> list[str]:
-    """What is not as `lay` leaves it."""
+    """Describes each rule or setting of `lay` that is missing."""
     found = [f"{path} is {path.read_text().strip()}, not {value}" for path, value in wrong_settings().items()]
     if not nft("list", "table", *TABLE, check=False):
         found.append("the nftables rules are not there")
@@ -254,11 +256,11 @@ def keep(address: str, seconds: int) -> None:
 def carry(address: str, peer: str, seconds: int) -> None:
     lay()  # an interface that went down has taken its routes with it
     if address not in kept():
-        # Connections of this node from a time before, which it lost together with the address: a client that
-        # uses their ports again, with the old owner, would be taken for them. (It ends with 1 without any.)
+        # Delete stale entries from when this node last owned the address. They would match a client of the
+        # old owner that reuses their ports. (conntrack exits with 1 if there are none.)
         run("conntrack", f"--family=ipv{version(address)}", "--delete", "--orig-dst", address, check=False)
     place, element = " ".join(map_of(address)), f"{address} timeout {seconds}s : {routes_of(peer)}"
-    # An element keeps its first end when it is added again, so it goes before, in the same step.
+    # Adding an element again does not reset its timeout, so delete it first, in the same transaction.
     run(
         "nft", "--file", "-",
         given=f"add element {place} {{ {element} }}\n"
@@ -272,7 +274,7 @@ def end(address: str) -> None:
 
 
 def drop(address: str) -> None:
-    # While the address is still this node's, so that each client hears of it. An owner keeps its own.
+    # Close connections before removing the address, so that clients get a reset. An owner keeps them.
     if address in kept() and not owns(address):
         run("ss", "--kill", "--tcp", "--numeric", "src", bracketed(address))
     if address in kept():
@@ -284,7 +286,7 @@ def bracketed(address: str) -> str:
 
 
 def hold(name: str, seconds: int) -> None:
-    """The timer first: a hold that stays would keep the address from moving in a failure."""
+    """Makes keepalived give up an address. Starts the timer first: a lasting hold would block failover."""
     timer = f"bulkhead-unhold-{name}"
     run("systemctl", "stop", f"{timer}.timer", check=False)
     run(
@@ -300,11 +302,11 @@ def unhold(name: str) -> None:
     run("systemctl", "stop", f"bulkhead-unhold-{name}.timer", check=False)
 
 
-# --- what is ------------------------------------------------------------------------------------------------
+# --- current state ------------------------------------------------------------------------------------------
 
 
 def addresses() -> list[tuple[str, str, int | None]]:
-    """(interface, address, seconds that it still has)"""
+    """(interface, address, remaining lifetime in seconds)"""
     return [
         (link["ifname"], found["local"], found.get("valid_life_time"))
         for link in json.loads(run("ip", "-json", "address", "show"))
@@ -314,7 +316,7 @@ def addresses() -> list[tuple[str, str, int | None]]:
 
 
 def kept() -> dict[str, int]:
-    """Addresses on lo that end, and in how many seconds."""
+    """The expiring addresses on lo, with their remaining seconds."""
     for_ever = 2**32 - 1
     return {
         address: seconds
@@ -344,7 +346,7 @@ def carried() -> dict[str, dict[str, Any]]:
 
 
 def connections() -> dict[str, dict[str, int]]:
-    """Connections over which something may still go, by this node's address and port."""
+    """Counts connections that can still carry data, by local address and port."""
     found: dict[str, dict[str, int]] = {}
     states = itertools.chain.from_iterable(("state", each) for each in OPEN)
     for line in run("ss", "--no-header", "--tcp", "--numeric", *states).splitlines():
@@ -357,8 +359,8 @@ def connections() -> dict[str, dict[str, int]]:
 
 
 def own_words() -> dict[str, str]:
-    """What differs between two load balancers whose configuration is the same: names and addresses, this
-    node's first."""
+    """Placeholders for host names and addresses, this node's first. Only these differ between load balancers
+    with the same configuration."""
     found = json.loads(MEMBERS.read_text())
     words = {}
     for place, (name, address) in enumerate([(found["node"], found["address"]), *found["peers"].items()]):
@@ -367,8 +369,8 @@ def own_words() -> dict[str, str]:
 
 
 def digests(own: dict[str, str]) -> dict[str, str]:
-    """HAProxy's configuration without what has to differ: this node's name and addresses. Its keys, marks and
-    states are no configuration."""
+    """A digest of each HAProxy configuration file, ignoring host names and addresses. Keys, marks and state
+    files are left out."""
     found = {}
     for file in sorted(HAPROXY.rglob("*")):
         if not file.is_file() or file.suffix not in (".cfg", ".map", ".lst", ".http"):
@@ -377,7 +379,7 @@ def digests(own: dict[str, str]) -> dict[str, str]:
         for value, word in own.items():
             text = re.sub(rf"(?<![\w.:]){re.escape(value)}(?![\w.])", word, text)
         lines = [line.strip() for line in text.splitlines() if not line.strip().startswith("#")]
-        # Each is at another place in the list of the peers.
+        # Each node has a different position in the list of peers, so sort that list.
         runs = itertools.groupby(lines, lambda line: line.startswith("server member"))
         ordered = [line for members, run in runs for line in (sorted(run) if members else run)]
         found[str(file)] = hashlib.sha256("\n".join(ordered).encode()).hexdigest()
@@ -385,7 +387,7 @@ def digests(own: dict[str, str]) -> dict[str, str]:
 
 
 def worker_seconds() -> int:
-    """How long a worker that a reload replaces may finish what it has begun."""
+    """How long an old worker may keep its connections after a reload."""
     try:
         text = (HAPROXY / "haproxy.cfg").read_text()
     except FileNotFoundError:
@@ -395,7 +397,7 @@ def worker_seconds() -> int:
 
 
 def certificates() -> dict[str, int]:
-    """Files that hold one, and the days that it is still valid."""
+    """The days until each certificate expires, by file."""
     found = {}
     for file in [*sorted((HAPROXY / "certificates").glob("*.pem")), Path("/etc/bulkhead/pki/node.crt")]:
         if file.is_file():
@@ -404,7 +406,7 @@ def certificates() -> dict[str, int]:
 
 
 def days_left(file: Path) -> int:
-    """Whole days; -1 when it has ended, or is none."""
+    """Whole days until expiry. Negative if the certificate has expired or the file is not one."""
     printed = run("openssl", "x509", "-noout", "-enddate", "-in", str(file), check=False)
     if not printed:
         return -1
@@ -413,7 +415,7 @@ def days_left(file: Path) -> int:
 
 
 def report() -> dict[str, Any]:
-    """This host, as an operation has to know it before a move."""
+    """The facts about this host that an operation checks before a move."""
     disk = {place: shutil.disk_usage(place) for place in ("/", "/var/log", "/run")}
     return {
         "missing": missing(),

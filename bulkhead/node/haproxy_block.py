@@ -23,7 +23,7 @@ class RefusedError(Exception):
 
 
 def checked(kind: str, key: str) -> str:
-    """Return the key as it stands in the map, or raise RefusedError."""
+    """Return the key as it is written in the map, or raise RefusedError."""
     if kind == "client":
         try:
             return str(ipaddress.ip_network(key, strict=False))
@@ -51,7 +51,7 @@ def command(text: str) -> str:
 
 
 def escaped(key: str) -> str:
-    """Return the key as one word of a command; in a map's file it stands as it is."""
+    """Return the key as one word of a command; in a map's file it is not escaped."""
     return key.replace("\\", r"\\").replace(";", r"\;")
 
 
@@ -82,7 +82,7 @@ def show() -> None:
 
 
 def main(arguments: list[str]) -> int:
-    """Run one command; mistakes end with 2 and a sentence."""
+    """Run one command; on an error, print a message and return 2."""
     parser = argparse.ArgumentParser(prog="haproxy-block", description="Kill switches of this load balancer.")
     commands = parser.add_subparsers(dest="command", required=True)
     commands.add_parser("list", help="every switch that is set")

@@ -81,7 +81,7 @@ class RefusedError(Exception):
 
 
 def render(state: State) -> str:
-    """Write what `parse` reads."""
+    """Return the state in the format that `parse` reads."""
     if not state:
         return "1\n"
     columns = list(next(iter(state.values())))
@@ -165,7 +165,7 @@ def on_disk() -> State:
 
 
 def chosen(state: State, names: Iterable[str]) -> list[str]:
-    """Turn what was typed, `app1` or `pool_web/app1`, into names of servers that there are."""
+    """Resolve arguments such as `app1` or `pool_web/app1` to the names of existing servers."""
     found: list[str] = []
     for name in names:
         matches = [known for known in state if known == name or known.split("/")[1] == name]
@@ -179,7 +179,7 @@ def chosen(state: State, names: Iterable[str]) -> list[str]:
 def ask_peer(peer: dict[str, Any], settings: dict[str, Any]) -> State:
     """Ask the other load balancer's read-only runtime API."""
     context = ssl.create_default_context(cafile=settings["authority"])
-    # A given authority need not have every extension that Python's strict mode wants; HAProxy takes it too.
+    # An operator's CA may lack extensions that Python's strict mode requires. HAProxy accepts it too.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.load_cert_chain(settings["certificate"], settings["key"])
     address = (peer["address"], peer["port"])
@@ -261,7 +261,7 @@ def change(mark: str, names: list[str]) -> None:
 
 
 def wait_while_starting(seconds: float = 10) -> State:
-    """Return the live state; a HAProxy that is just starting is waited for."""
+    """Return the live state; wait if HAProxy is still starting."""
     end = time.monotonic() + seconds
     while True:
         try:
@@ -292,7 +292,7 @@ def show_live() -> None:
 
 
 def main(arguments: list[str]) -> int:
-    """Run one command; mistakes end with 2 and a sentence."""
+    """Run one command; on an error, print a message and return 2."""
     parser = argparse.ArgumentParser(prog="haproxy-marks", description="Drain marks of this load balancer.")
     commands = parser.add_subparsers(dest="command", required=True)
     commands.add_parser("show", help="each server and its mark")

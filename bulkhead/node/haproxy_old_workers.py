@@ -78,5 +78,5 @@ def main(_arguments: list[str]) -> int:
         except NotRunningError as error:
             print(f"{error}. No sessions are left to end.")
             return 0
-        time.sleep(SECONDS_BETWEEN_LOOKS)  # between two looks at a condition
+        time.sleep(SECONDS_BETWEEN_LOOKS)  # polling interval
     return 0

@@ -1,9 +1,9 @@
 """Compares tables of two databases while users write to one of them, and the other follows.
 
-Rows are compared by a hash of their text, in buckets. A bucket that is equal at one look is done. In the
-others, a row counts as different only if the first database had it before and after the second one was read,
-and the second one did not have it, although every earlier change had arrived. So a change on its way is no
-difference.
+Rows are compared by a hash of their text, in buckets. A bucket that is equal once is done. In the others, a
+row counts as different only if the first database had it before and after the second one was read, and the
+second one did not have it, although every earlier change had arrived. So a change in transit does not count
+as a difference.
 """
 
 from __future__ import annotations

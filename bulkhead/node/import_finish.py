@@ -1,4 +1,4 @@
-"""The last step of an import: nothing of it stays at either end."""
+"""The last step of an import: removes its replication objects from both databases."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an import of a database depends on, and how far it is: facts of both databases. Changes nothing."""
+"""Reads the prerequisites and the progress of an import from both databases. Changes nothing."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ MATERIALIZED = """
     SELECT format('%I.%I', schemaname, matviewname) FROM pg_matviews WHERE ispopulated
     ORDER BY format('%I.%I', schemaname, matviewname)::regclass::oid"""
 
-# What is in the cluster's database already, but for extensions.
+# Relations that already exist in the cluster's database, except those of extensions.
 CONTENT = f"""
     SELECT format('%I.%I', n.nspname, c.relname)
     FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
@@ -135,7 +135,7 @@ def _errors(side: Side) -> int:
 
 
 def progress(source: Side, cluster: Side) -> dict[str, Any]:
-    """How much of the copy is there, by the sizes of the source's tables."""
+    """The progress of the copy, by the sizes of the source's tables."""
     states = dict(
         cluster.rows(
             "SELECT format('%I.%I', n.nspname, c.relname), r.srsubstate::text FROM pg_subscription_rel AS r"

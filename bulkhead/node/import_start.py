@@ -27,7 +27,7 @@ DUMP = (
 SQL = "pg_restore --no-owner --no-tablespaces --file=-"
 RESTORE = "psql --no-psqlrc --quiet --single-transaction --set=ON_ERROR_STOP=1 --output=/dev/null"
 WRITABLE = "-c default_transaction_read_only=off"
-# Catalog and oid of the indexes, and of their constraints, by which changes of rows find them in the copy.
+# Catalog and oid of the indexes, and of their constraints, that replication uses to find changed rows.
 IDENTIFYING = """
     WITH found AS (
         SELECT i.indexrelid FROM pg_index AS i JOIN pg_class AS c ON c.oid = i.indrelid
@@ -80,7 +80,7 @@ def subscribe(side: Side, lane: str, conninfo: str, options: str) -> None:
 
 
 def copy_schema(source: Side, cluster: Side) -> None:
-    """All or nothing."""
+    """Creates the source's schema in the cluster, in one transaction."""
     now, later = schema_of(source)
     cluster.run(f"DROP TABLE IF EXISTS {LATER}")
     cluster.run(f"CREATE TABLE {LATER} AS SELECT %s::text AS commands", later)
@@ -116,7 +116,7 @@ def _key(line: str) -> tuple[int, int] | None:
 
 
 def complete(cluster: Side) -> None:
-    """Creates what was left for after the copy. It can be repeated."""
+    """Creates the postponed indexes, foreign keys and triggers. It can be repeated."""
     worker = "SELECT count(*) FROM pg_stat_subscription WHERE subname = %s AND pid IS NOT NULL"
     try:
         if cluster.value("SELECT to_regclass(%s) IS NOT NULL", LATER):
@@ -154,8 +154,8 @@ def _output(command: str, login: Mapping[str, str], text: str = "", seconds: flo
 
 
 def lead_back(source: Side, cluster: Side, settings: dict[str, Any], tables: Sequence[str]) -> None:
-    """Prepares the source to follow the cluster: its subscription is there, and disabled. Made anew each
-    time, because a disabled one cannot learn of further tables."""
+    """Prepares the source to follow the cluster: its subscription is there, and disabled. It is recreated
+    each time, because a disabled one cannot learn of further tables."""
     password = secrets.token_urlsafe(32)
     cluster.publish(BACK, tables)
     cluster.keep_out_of_logs()

@@ -30,7 +30,7 @@ LONGEST_PAUSE_SECONDS = 30.0
 
 
 def prepare(source: Side, cluster: Side, settings: dict[str, Any]) -> None:
-    """All that the pause needs and that may take a while."""
+    """Does the slow preparations before writers are paused."""
     back = settings["step"] == "back"
     out, into = (cluster, source) if back else (source, cluster)
     lane, opposite = (BACK, FORWARD) if back else (FORWARD, BACK)
@@ -139,7 +139,7 @@ def settle(source: Side, cluster: Side, settings: dict[str, Any]) -> None:
 
 
 def copy_sequences(out: Side, into: Side) -> None:
-    """Those that were never used stay at their start."""
+    """Copies the values of sequences. Unused ones keep their start value."""
     found = out.rows(
         "SELECT format('%I.%I', schemaname, sequencename), last_value FROM pg_sequences"
         f" WHERE last_value IS NOT NULL AND schemaname <> '{SCHEMA}'"

@@ -32,7 +32,7 @@ def states(deadline: float) -> dict[str, str]:
         try:
             instances = json.loads(answer.read_text())
         except (FileNotFoundError, json.JSONDecodeError):
-            time.sleep(PAUSE_SECONDS / 10)  # not written, or not to its end
+            time.sleep(PAUSE_SECONDS / 10)  # the file is missing or incomplete
             continue
         return {entry["data"]["iname"]: STATES[entry["data"]["state"]] for entry in instances}
     raise SystemExit("keepalived does not answer: see journalctl -u keepalived")
@@ -65,4 +65,4 @@ def main(arguments: list[str]) -> int:
                 "down, or its guard hears too few others. See systemctl status haproxy, journalctl -u "
                 "keepalived -u bulkhead-address-guard"
             )
-        time.sleep(PAUSE_SECONDS)  # between two looks at a condition
+        time.sleep(PAUSE_SECONDS)  # polling interval

@@ -67,7 +67,7 @@ def answers(frame: bytes, wanted: bytes) -> bool:
 
 
 def in_cloud(settings: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """What is known of the addresses that a cloud moves: its network passes on no ARP requests."""
+    """The state of the addresses that a cloud moves: its network passes on no ARP requests."""
     if not settings.get("cloud"):
         return {}
     try:
@@ -78,7 +78,7 @@ def in_cloud(settings: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
 
 
 def owners(settings: Mapping[str, Any]) -> dict[tuple[str, str], int]:
-    """Of each IPv4 address, by name and address, how many answer for it."""
+    """The number of hosts that answer for each IPv4 address, by name and address."""
     found, cloud = {}, in_cloud(settings)
     for each in settings["addresses"]:
         wanted = ipaddress.ip_interface(each["address"]).ip
@@ -96,7 +96,7 @@ def metrics(
     now: float,
     misplaced: Mapping[str, int] | None = None,
 ) -> str:
-    # Anybody may read a metric: nothing of a file with passwords goes into it.
+    # Anybody can read metrics, so the digest leaves out the file with passwords.
     files = {file: each for file, each in report["configuration"].items() if Path(file).name != USERS}
     digest = hashlib.sha256(json.dumps(files, sort_keys=True).encode()).hexdigest()[:16]
     days = report["certificates"]

@@ -15,7 +15,7 @@ from typing import Any
 
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode, end_of
 
-# Of a host that fails, another one takes over after this time.
+# If the holder's host fails, another host takes over after this time.
 TTL_SECONDS = 10
 RENEW_SECONDS = 1.0
 # An election of etcd takes up to 3 s, and a member that is down costs another second.
@@ -122,7 +122,7 @@ class Lease:
         self._members.call("kv/put", **put(self._key, value, self._id))
 
     def give_up(self) -> None:
-        """Another host can take it at once. Without an answer of etcd, it ends by itself."""
+        """Releases the lease at once. If etcd does not answer, the lease expires by itself."""
         lease, self._id = self._id, ""
         if lease:
             with contextlib.suppress(OSError, EtcdError):
@@ -130,5 +130,5 @@ class Lease:
 
 
 def here() -> dict[str, str]:
-    """What a holder writes of itself."""
+    """The host and release that identify a holder."""
     return {"host": os.environ.get("NODE_NAME", "?"), "release": os.environ.get("RELEASE_ID", "?")}

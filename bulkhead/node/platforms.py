@@ -1,4 +1,4 @@
-"""What the archive of a release can run on."""
+"""Identifies the platform that a release's archive runs on."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import sysconfig
 
 
 def this_platform() -> dict[str, str]:
-    """The interpreter's binary interface and the system, as they stand in a release's manifest."""
+    """The interpreter's binary interface and the system, as written in a release's manifest."""
     system = platform.freedesktop_os_release()
     return {
         "python_abi": str(sysconfig.get_config_var("SOABI")),

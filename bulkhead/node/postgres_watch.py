@@ -5,9 +5,9 @@ or starting for ever. This program has Patroni clone it, one member of the clust
 so while Patroni is paused, or if the member has WAL that the leader's history lacks: that may be the last
 copy of a row.
 
-What Patroni does not report is written to STATE for `bulkhead status`: why a member does not stream, how far
-a clone is, whether an import has not ended, and which members have every acknowledged row when there is no
-leader.
+For `bulkhead status`, it writes facts to STATE that Patroni does not report: why a member does not stream,
+how far a clone is, whether an import has not ended, and which members have every acknowledged row when there
+is no leader.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ IMPORTS = """
                    AND 'default_transaction_read_only=on' = ANY (r.setconfig))
     FROM pg_subscription AS s WHERE subname = 'bulkhead_import'"""
 
-# Patroni, etcd or the leader may be away, and half an answer is none.
+# Patroni, etcd or the leader may be down or send an incomplete answer.
 EXPECTED = (
     OSError,
     ValueError,
@@ -159,7 +159,7 @@ class Patroni:
 
 
 def last_error() -> str:
-    """The latest reason that PostgreSQL gave for not going on, in its own words."""
+    """PostgreSQL's latest fatal error in the journal."""
     command = ["journalctl", "--quiet", "--output=cat", "--unit=patroni.service"]
     search = [f"--since=-{FRESH_SECONDS}s", f"--grep={ERROR}"]
     printed = subprocess.run([*command, *search], capture_output=True, text=True, check=False).stdout
@@ -168,8 +168,7 @@ def last_error() -> str:
 
 
 def known_to_leader(members: list[dict[str, Any]]) -> dict[str, Any]:
-    """Which side has the users of an import that has not ended; and of each member that is being cloned how
-    many bytes it has, and of how many."""
+    """The active side of an unfinished import, and the copied and total bytes of each running clone."""
     names = {member["host"]: member["name"] for member in members}
     session = psycopg2.connect(host="/run/postgresql", dbname="postgres", user="postgres")
     try:
@@ -191,7 +190,7 @@ class Watch:
         self._settled_at = 0.0
 
     def look(self, patroni: Patroni) -> dict[str, Any]:
-        """What Patroni does not report of the cluster, after doing what can be done about it."""
+        """Returns the facts that Patroni does not report. Starts a clone if this member needs one."""
         member, cluster = patroni.ask("/patroni"), patroni.ask("/cluster")
         leader = next((each for each in cluster["members"] if each["role"] == "leader"), None)
         if leader is None:
@@ -249,4 +248,4 @@ def main(_arguments: list[str]) -> NoReturn:
         except EXPECTED as error:
             found = {"unknown": f"{type(error).__name__}: {error}"}
         replace(STATE, json.dumps(found))
-        time.sleep(LOOK_SECONDS)  # between two looks at the member
+        time.sleep(LOOK_SECONDS)  # polling interval

@@ -14,7 +14,7 @@ LOOK_SECONDS = 1.0
 
 
 class Subscription:
-    """Of one worker, from one connection to the next."""
+    """One worker's subscription, for the lifetime of a broker connection."""
 
     def __init__(self, worker: Any, reserved: Any) -> None:
         self.worker = worker  # celery.worker.consumer.Consumer
@@ -28,7 +28,7 @@ class Subscription:
         waiting = self.worker.qos.value - count
         if waiting <= self.waiting and count <= self.count:
             self.waiting = waiting
-        # Otherwise every further one would let `count` ordinary tasks in, while other workers are idle.
+        # Otherwise each task with an ETA would admit `count` ordinary tasks, while other workers are idle.
         elif len(self.reserved) < count:
             self.count, self.waiting = count, waiting
             self.subscribe()

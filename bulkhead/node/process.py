@@ -1,7 +1,7 @@
 """Runs a long-running command of the application as a service. The command needs to know nothing of systemd.
 
-It is ready when it has run for READY_SECONDS, or notifies systemd before. Of a command with `single`, each
-worker node has this program, and the one that holds the lease runs the command. Messages to systemd
+It is ready when it has run for READY_SECONDS, or notifies systemd before. For a command with `single`, each
+worker node runs this program, and the one that holds the lease runs the command. Messages to systemd
 (docs/workers.md) say which one that is.
 """
 
@@ -29,7 +29,7 @@ READY_SECONDS = 10.0
 # After the last renewal of the lease, which lasts TTL_SECONDS. The watchdog of the unit comes after both.
 END_SECONDS = 5.0
 KILL_SECONDS = 7.0
-# To the next release on the same host the command moves before another host asks for the lease.
+# The next release on the same host polls faster, so that it gets the lease before another host.
 NEAR_SECONDS = 0.2
 
 # Messages to systemd. A standby names the host that holds the lease, or the other release on this host.
@@ -59,7 +59,7 @@ def run(entry: dict[str, Any]) -> int:
 
 
 def report_ready_later() -> None:
-    """From a process that is no child of the command, which may wait for all of its children."""
+    """Reports readiness from a detached process, because the command may wait for all of its children."""
     if child := os.fork():
         os.waitpid(child, 0)
         return
@@ -83,7 +83,7 @@ def run_single(entry: dict[str, Any]) -> int:
 
 
 def wait_for(lease: Lease, members: Members, directory: str) -> str:
-    """Returns when this process holds the lease: the host that held it before."""
+    """Waits until this process holds the lease. Returns the host that held it before."""
     while True:
         pause = RENEW_SECONDS
         try:
@@ -171,5 +171,5 @@ def prepare_state(environment: dict[str, str], *, is_own: bool) -> None:
 
 
 def report(status: str, *, ready: bool = False) -> None:
-    """To systemd, which also stops this program if it does not report in time."""
+    """Sends the status to systemd, which stops this program if it does not report in time."""
     notify(STATUS=status, WATCHDOG=1, **({"READY": 1} if ready else {}))

@@ -41,7 +41,7 @@ class Watch:
         threading.Thread(target=self.run, name="watch", daemon=True).start()
 
     def tags(self, consumer: Any) -> list[str]:
-        # Private, as Kombu has no public word for it: {queue: the tag that the broker knows it by}.
+        # Kombu has no public API for this mapping: {queue: consumer tag}.
         return sorted(consumer.task_consumer._active_tags.values()) if consumer.task_consumer else []
 
     def report(self) -> None:

@@ -13,7 +13,7 @@ A restart continues if the caller's connection breaks. If it is stopped between 
 puts the broker back into service, because a drained broker has no clients.
 
 Without a majority a broker confirms nothing, but accepts clients, which then wait in vain. The watch follows
-the broker's log for members that went or came. Without a majority it closes the listeners and all
+the broker's log for members that leave or join. Without a majority it closes the listeners and all
 connections, so that clients try another broker; with one it opens the listeners again, unless the broker is
 drained.
 """
@@ -47,7 +47,7 @@ class RefusedError(Exception):
 
 
 class FailedError(Exception):
-    """The broker is not what it was."""
+    """The broker did not return to a healthy state."""
 
 
 def run(*command: str, seconds: float = 120) -> Done:
@@ -102,7 +102,7 @@ def missing() -> str:
 def wait_for(condition: Callable[[], str], until: float, pause: float = 2) -> str:
     """The last answer: empty when the condition came true in time."""
     while (answer := condition()) and time.monotonic() < until:
-        time.sleep(pause)  # between two looks at the condition
+        time.sleep(pause)  # polling interval
     return answer
 
 
@@ -170,7 +170,7 @@ def attend() -> str:
 
 
 def order(news: str, *words: str) -> str:
-    """Runs rabbitmqctl and prints the news if it succeeds. Returns the error, or an empty text."""
+    """Runs rabbitmqctl and prints `news` if it succeeds. Returns the error, or an empty text."""
     done = run("rabbitmqctl", "--silent", *words)
     if done.returncode != 0:
         return last(done)
@@ -180,7 +180,7 @@ def order(news: str, *words: str) -> str:
 
 
 def watch(lines: Iterable[str]) -> None:
-    """Attend now, and whenever the broker logs that a member went or came."""
+    """Runs attend() now, and whenever the broker logs that a member left or joined."""
     for _ in itertools.chain(["the start"], lines):
         wait_for(attend, time.monotonic() + ATTEND_SECONDS)
 
@@ -219,7 +219,7 @@ def main(arguments: list[str]) -> int:
     options = parser.parse_args(arguments)
     try:
         if options.action == "restart":
-            # As an exception, so that a broker that is drained is not left so.
+            # Raise an exception on SIGTERM, so that cleanup revives a drained broker.
             signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped by a signal"))
             signal.signal(signal.SIGHUP, signal.SIG_IGN)
             restart(options.wait)

@@ -29,7 +29,7 @@ if int(__version__.partition(".")[0]) < FIRST_VERSION:
 
 
 def require_hooks(worker: type, *hooks: str) -> None:
-    """Without one of them, the gate would silently be no gate."""
+    """Refuses a Gunicorn that lacks one of the hooks, because the gate would silently stop working."""
     for hook in hooks:
         if not hasattr(worker, hook):
             raise RuntimeError(
@@ -71,6 +71,6 @@ def retire(worker: Any) -> None:
 
 
 def replace_retired(arbiter: Any, worker: Any) -> None:
-    """Runs in the master when a process has ended: as many as configured, besides those that are retiring."""
+    """Runs in the master when a worker exits. Keeps the configured number, not counting retiring ones."""
     retired_mark(worker.pid).unlink(missing_ok=True)
     arbiter.num_workers = arbiter.cfg.workers + len(list(RUNTIME.glob("retired-*")))

@@ -1,4 +1,4 @@
-"""What the repositories' sshd calls. It belongs to root and to no release.
+"""The helper program of the repositories' sshd. It is owned by root and is not part of a release.
 
     repository-ssh keys FINGERPRINT    AuthorizedKeysCommand: the key's line, if a user has it
     repository-ssh command KEY         the forced command of such a line: one session
@@ -76,7 +76,7 @@ def dial(path: str, kind: socket.SocketKind) -> socket.socket:
 
 
 def ask(path: str, **question: Any) -> dict[str, Any]:
-    """One line there, one line back."""
+    """Sends one line of JSON and returns the one-line answer."""
     try:
         with dial(path, socket.SOCK_STREAM) as link:
             link.settimeout(ANSWER_SECONDS)
@@ -113,7 +113,7 @@ def keys(fingerprint: str) -> None:
 
 
 def key_line(found: dict[str, Any]) -> str:
-    """The key as it is kept, not as it was offered: sshd compares the two."""
+    """The authorized_keys line of the stored key. sshd compares it with the offered key."""
     if not found:
         return ""
     number, algorithm, blob = found["id"], found["algorithm"], found["blob"]
@@ -126,7 +126,7 @@ def key_line(found: dict[str, Any]) -> str:
 
 
 def command(key: str) -> int:
-    """Hands this process's streams to a session, and ends as it ends."""
+    """Hands this process's streams to a session, and returns the session's exit code."""
     words = os.environ.get("SSH_ORIGINAL_COMMAND", "")
     if len(words.encode("utf-8", "surrogateescape")) > LONGEST_COMMAND:
         raise Refusal("Only git and hg may be run here: clone, fetch and push.")
@@ -144,7 +144,7 @@ def command(key: str) -> int:
         except OSError:
             answer = b""
     if not answer:
-        # systemd refused it because of the limit of sessions, or ended it at a limit of its own.
+        # systemd refused it because of the limit of sessions, or ended it at a memory or time limit.
         raise Refusal("This server has too many sessions, or ended this one at a limit of memory or time.")
     return int(json.loads(answer)["exit"])
 
@@ -190,8 +190,8 @@ def receive(link: socket.socket) -> tuple[bytes, list[int]]:
 
 
 def run(here: dict[str, Any], request: dict[str, Any], streams: Sequence[int]) -> int:
-    """The program is there before anything is asked, stopped at a gate: a push is known by its processes
-    before one of them can write."""
+    """Runs a session. Its process is forked first and waits at a gate, so that the application knows the
+    processes of a push before they can write."""
     program = Program(streams)
     try:
         what = allowed(here, request, [os.getpid(), program.pid])
@@ -205,8 +205,8 @@ def run(here: dict[str, Any], request: dict[str, Any], streams: Sequence[int]) -
         finally:
             code = program.end()
             if what["push"] is not None:
-                # A push that was recorded is one. What is left of another is settled by the next, as this
-                # process is gone then.
+                # A recorded push stays valid if this call fails. The next push cleans up an unrecorded one,
+                # because this process has exited by then.
                 with contextlib.suppress(Refusal):
                     ask(here["lookup_socket"], ask="ended", push=what["push"], code=code)
     finally:
@@ -223,7 +223,7 @@ def protocol(request: dict[str, Any]) -> dict[str, str]:
 
 
 def allowed(here: dict[str, Any], request: dict[str, Any], processes: Sequence[int]) -> dict[str, Any]:
-    """What to run. What cannot be just now is asked again for a while: a filer comes back, a move ends."""
+    """Asks the application what to run. Retries for a while if a filer is down or a move is in progress."""
     limit = time.monotonic() + WAIT_SECONDS
     while True:
         answer = ask(
@@ -240,7 +240,7 @@ def allowed(here: dict[str, Any], request: dict[str, Any], processes: Sequence[i
             raise Refusal(answer["refused"])
         if time.monotonic() > limit:
             raise Refusal(answer["wait"])
-        time.sleep(0.5)  # between two looks at a condition
+        time.sleep(0.5)  # polling interval
 
 
 class Program:
@@ -263,7 +263,7 @@ class Program:
         self.gate = None
 
     def serve(self, listener: Sequence[socket.socket], answer: Callable[[bytes], bytes]) -> None:
-        """Until it has ended; its hooks are answered meanwhile."""
+        """Answers the program's hooks until it exits."""
         ended = os.pidfd_open(self.pid)
         try:
             while True:
@@ -298,7 +298,7 @@ def become(gate: int, streams: Sequence[int]) -> NoReturn:
             for number, stream in enumerate(streams):
                 os.dup2(stream, number)
             signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, git counts on it
-            # S606: the application's own words, and a shell is what this must not go through.
+            # S606: the arguments come from the application, and must not pass through a shell.
             os.execve(arguments[0], arguments, environment)  # noqa: S606
     finally:
         os._exit(127)
@@ -308,12 +308,12 @@ def become(gate: int, streams: Sequence[int]) -> NoReturn:
 def hooks(
     here: dict[str, Any], what: dict[str, Any]
 ) -> Iterator[tuple[tuple[socket.socket, ...], dict[str, str]]]:
-    """Where the hooks of a push ask. It stays when a release's service is started again."""
+    """Opens the socket for the hooks of a push. It survives a restart of the release's service."""
     if what["push"] is None:
         yield (), {}
         return
     path = pathlib.Path(here["places_directory"]) / f"push.{os.getpid()}"
-    path.unlink(missing_ok=True)  # of an earlier process of this number
+    path.unlink(missing_ok=True)  # of an earlier process with this PID
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listener:
         listener.bind(str(path))
         listener.listen()
@@ -333,7 +333,7 @@ def pass_on(here: dict[str, Any], what: dict[str, Any], line: bytes) -> bytes:
             event=question["event"],
             changes=question["changes"],
         )
-        # One session of hg may push twice, and each is a push of its own.
+        # One session of hg may push twice, and each push is recorded separately.
         what["push"] = answer.get("push", what["push"])
     except (Refusal, ValueError, KeyError, TypeError):
         answer = {"ok": False, "words": "The server was lost on the way. Push again."}
@@ -342,9 +342,8 @@ def pass_on(here: dict[str, Any], what: dict[str, Any], line: bytes) -> bytes:
 
 @contextlib.contextmanager
 def place(here: dict[str, Any], volume: str | None) -> Iterator[None]:
-    """One of those that sessions of one volume may have on this node: sessions that wait for a dead filer
-    leave room for those of other volumes. A place is a lock on a file, so that whatever ends a session gives
-    it back."""
+    """Takes one of a volume's session slots on this node, so that a dead filer cannot block other volumes. A
+    slot is a file lock, which is released however the session ends."""
     for number in range(here["places_per_volume"]):
         path = pathlib.Path(here["places_directory"]) / f"{volume or 'none'}.{number}"
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)

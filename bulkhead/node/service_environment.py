@@ -51,8 +51,8 @@ def read(path: str | Path) -> dict[str, str]:
 
 
 def load(path: str | Path) -> None:
-    """Brings the file's settings into this process, and removes those that the last call brought and that are
-    gone. The processes that it starts have them."""
+    """Loads the file into this process's environment, which child processes inherit. Removes settings of the
+    last call that the file no longer has."""
     values = read(path)
     for name in _loaded - values.keys():
         os.environ.pop(name, None)

@@ -90,7 +90,7 @@ class Run:
             self._lease.give_up()
 
     def _claimed(self, due: int) -> Record | None:
-        """The record of a run that this host has to do now, or None."""
+        """The record of a run that this host has claimed, or None."""
         while True:
             found = self._members.read(self._directory)
             record, revision = found.get("run", (None, 0))
@@ -132,7 +132,8 @@ class Run:
         return code if code >= 0 else 1
 
     def _keep_lease(self) -> None:
-        """Without it the command continues: no host repeats this run, and only the next one may overlap."""
+        """Renews the lease. If that fails, the command continues: no host repeats this run, and only the next
+        one may overlap."""
         try:
             self._lease.renew()
         except LostError:
@@ -142,7 +143,7 @@ class Run:
             pass
 
     def _remember(self, record: Record) -> None:
-        """For `release list`, which must work without etcd."""
+        """Saves the record for `release list`, which must work without etcd."""
         replace(
             pathlib.Path(os.environ["STATE_DIRECTORY"]) / f"{self._entry['name']}.json", json.dumps(record)
         )

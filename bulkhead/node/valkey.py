@@ -14,7 +14,7 @@ ALIVE_SECONDS = 3
 
 
 class RefusedError(Exception):
-    """Valkey's error, in its own words."""
+    """Valkey returned an error. The text is its message."""
 
 
 class SilentError(Exception):
@@ -27,7 +27,7 @@ class StoppedError(SilentError):
 
 @dataclass(frozen=True)
 class Seen:
-    """What Valkey reports of itself (INFO)."""
+    """Valkey's answer to INFO."""
 
     facts: Mapping[str, str]
 

@@ -2,12 +2,12 @@
 
     valkey-member watch            as a service: makes it the primary or a replica
     valkey-member status           its role, its data and the cache's primary, as JSON
-    valkey-member wait [--wait S]  until it leads or has the primary's data. Exit code 4: it has not
+    valkey-member wait [--wait S]  until it leads or has the primary's data. Exit code 4: timeout
     valkey-member call WORD...     sends a command to it, as its administrator
 
 Exit code 5: Valkey does not run.
 
-The primary's address is in etcd, under a lease. Valkey always starts as a replica of nobody, a port on which
+The primary's address is in etcd, under a lease. Valkey always starts as a replica of a dummy port, on which
 the watch closes each connection, and gets its role here. When the primary's host dies, its lease ends and a
 replica with data takes over. When only Valkey ends, the lease is given up at once.
 
@@ -65,7 +65,7 @@ class Watch:
         self._has_problem = False
 
     def round(self) -> None:
-        """Repeats in the next round what Valkey or etcd did not do."""
+        """Runs one round. The next round retries any call to Valkey or etcd that failed."""
         problem = ""
         try:
             seen = self._look()
@@ -184,7 +184,7 @@ def status(valkey: Valkey, members: Members) -> dict[str, Any]:
 def wait(valkey: Valkey, members: Members, seconds: int) -> int:
     end = time.monotonic() + seconds
     while (problem := lacking(valkey, members)) and time.monotonic() < end:
-        time.sleep(ROUND_SECONDS)  # between two looks at the condition
+        time.sleep(ROUND_SECONDS)  # polling interval
     if not problem:
         return 0
     print(

@@ -1,4 +1,4 @@
-"""What to do about a failed step of a build, from its output."""
+"""Suggests a fix for a failed build step, based on its output."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ PROGRAMS = {
     "xslt-config": "libxslt1-dev",
     "yarn": "yarnpkg",
 }
-# Setup scripts that explain it in their own words.
+# Setup scripts that print their own message about a missing dependency.
 PHRASES = {
     r"Can not find valid pkg-config name": "default-libmysqlclient-dev and pkg-config",  # mysqlclient
     r"libxml2 and libxslt development packages": "libxml2-dev and libxslt1-dev",  # lxml

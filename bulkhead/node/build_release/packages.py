@@ -28,7 +28,7 @@ from bulkhead.node.build_release.steps import Refusal, run, say
 
 INTERPRETER = "/usr/bin/python3"
 KEPT_ENVIRONMENTS = 3
-# Checked never, not by time: nodes cannot write bytecode, and a release's sources do not change.
+# Python never checks this bytecode: nodes cannot rewrite it, and a release's sources do not change.
 COMPILE = ["-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash"]
 DIRECTORY = re.compile(r"(?P<editable>-e )?(?P<path>\.[^\s\[;]*)(?P<extras>\[[^\]]*\])?")
 
@@ -51,7 +51,7 @@ def parse(text: str) -> Lock:
 
 
 def pip(home: Path) -> list[str]:
-    """The builder's own pip; releases have none. Another Python gets another one."""
+    """The builder's own pip; releases have none. Each Python version gets its own."""
     own = home / f"pip-{platform.python_version()}"
     if not (own / "complete").exists():
         say("environment: preparing pip, once")
@@ -61,7 +61,7 @@ def pip(home: Path) -> list[str]:
 
 
 def compile_all(place: Path, environment: Mapping[str, str]) -> None:
-    """Templates of source files, and files for other Pythons, do not compile. That is no fault."""
+    """Compiles bytecode and ignores errors: templates and files for other Pythons do not compile."""
     say(f"bytecode: {place}")
     subprocess.run(
         [INTERPRETER, *COMPILE, str(place)],

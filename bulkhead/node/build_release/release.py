@@ -20,7 +20,7 @@ from bulkhead.node.credentials import separated
 from bulkhead.node.platforms import this_platform
 
 APPLICATIONS = Path("/srv")
-# A day that never changes, for tools that write dates (SOURCE_DATE_EPOCH).
+# A fixed date, for tools that write dates (SOURCE_DATE_EPOCH).
 EPOCH = "1577836800"
 PACK = (
     f"tar --create --sort=name --mtime=@{EPOCH} --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX "
@@ -140,7 +140,7 @@ def _unpack(order: Mapping[str, Any], application: Path, beside: Path) -> Path:
 def _install(
     home: Path, order: Mapping[str, Any], source: Path, target: Path, environment: Mapping[str, str]
 ) -> list[str]:
-    """Returns what the operator should know about the packages."""
+    """Installs the packages and returns notes for the operator."""
     debian, secrets = order.get("debian", []), order.get("secrets", {})
     text, credentials = separated(order.get("lock", ""), secrets)
     locked = packages.parse(text)
@@ -166,7 +166,7 @@ def _texts(requirements: Path) -> Iterator[str]:
 
 
 def _forget_wheels(home: Path, debian: Sequence[str]) -> None:
-    """Packages may be built with other features once the builder has other libraries."""
+    """Deletes cached wheels if the Debian packages changed: other libraries may enable other features."""
     built_with = home / "pip-cache/debian-packages"
     now = " ".join(sorted(debian))
     if built_with.exists() and built_with.read_text() != now:

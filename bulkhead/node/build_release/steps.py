@@ -18,7 +18,7 @@ class Refusal(Exception):
 
 
 def hide(secrets: Iterable[str]) -> None:
-    """No output of this program shows these from now on."""
+    """Masks these secrets in all later output."""
     _secrets.extend(secret for secret in secrets if len(secret) >= SHORTEST_SECRET)
     _secrets.sort(key=len, reverse=True)
 
@@ -41,8 +41,8 @@ def run(
     hint: Callable[[str], str] = lambda _output: "",
     name: str = "",
 ) -> str:
-    """Returns the command's output. If the command fails, its message has `name` instead of the words, and
-    what `hint` returns for the output: the likely fix.
+    """Returns the command's output. If the command fails, the error shows `name` instead of the command line,
+    and the likely fix that `hint` returns for the output.
     """
     words = " ".join(command)
     say(f"{step}: {words}")

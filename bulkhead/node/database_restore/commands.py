@@ -3,7 +3,7 @@
     database-restore look           the clock, the disk and the backups, as JSON
     database-restore archive        brings everything up to now into the repository (on the leader)
     database-restore begin KIND --id ID --target TIME --backup LABEL --timeline N
-    database-restore status KIND    what was ordered, and how far it is, as JSON
+    database-restore status KIND    the requested restore and its progress, as JSON
     database-restore remove KIND    stops a copy and deletes it
     database-restore drill --marker-seconds S [--id ID] [--scheduled] [--in-background]
     database-restore discard        deletes the data of this host's member, so that Patroni clones it
@@ -44,7 +44,7 @@ def begin(place: Place, wish: Wish) -> int:
 
 
 def start(place: Place, *words: str) -> int:
-    """Calls this program in a unit of its own, as PostgreSQL's user."""
+    """Calls this program in a separate systemd unit, as PostgreSQL's user."""
     if _is_active(place):
         print(f"another restore runs on this host: {place.unit}", file=sys.stderr)
         return REFUSED
@@ -56,7 +56,7 @@ def start(place: Place, *words: str) -> int:
 
 
 def run(place: Place, wish: Wish) -> int:
-    """The unit's work."""
+    """Runs the restore inside its systemd unit. Returns the exit code."""
     make_directories(place)
     place.write_wish(wish)
     try:

@@ -1,4 +1,4 @@
-"""A restore drill: proves on this host that the backups lead back to a random second.
+"""A restore drill: proves on this host that the backups can be restored to a random second.
 
 The restored database must have the row that the leader had renewed shortly before that second, and its tables
 and indexes must be sound. Then the copy is deleted, and the result stays in RESULT for `bulkhead status`.
@@ -48,7 +48,7 @@ def choose(place: Place, id: str) -> Wish:
 
 
 def is_mine(place: Place) -> bool:
-    """Whether the timer's drill is this host's: one standby does it, and a member without standbys itself."""
+    """Whether this host runs the scheduled drill. One standby does, or a member without standbys."""
     done = subprocess.run(
         ["patronictl", "--config-file", str(SETTINGS), "list", "--format=json"],
         capture_output=True,

@@ -58,7 +58,7 @@ def size_of(data: Path) -> int:
 
 
 def psql(place: Place, socket: Path, *statements: str, file: str = "") -> str:
-    """What the superuser gets on this host."""
+    """Runs SQL as the superuser on this host and returns the output."""
     what = [f"--file={file}"] if file else [f"--command={each}" for each in statements]
     options = f"--no-psqlrc -qtA --set=ON_ERROR_STOP=1 --host={socket} --dbname=postgres".split()
     done = _run(str(place.programs / "psql"), *options, *what)
@@ -68,7 +68,7 @@ def psql(place: Place, socket: Path, *statements: str, file: str = "") -> str:
 
 
 def archive(place: Place) -> None:
-    """Everything up to now is in the repository, and the last commit is later than any time before now."""
+    """Commits a marker and archives all WAL, so that any time up to now can be restored."""
     psql(place, LIVE_SOCKET, file=MARKER)
     quiet = ("--log-level-console=off", "--log-level-stderr=error")
     done = _run("pgbackrest", f"--stanza={place.stanza}", *quiet, "check")
@@ -91,7 +91,7 @@ def discard(place: Place) -> None:
 
 
 def _run(*command: str) -> subprocess.CompletedProcess[str]:
-    """As PostgreSQL's user, whoever calls."""
+    """Runs a command as PostgreSQL's user, also when the caller is root."""
     words = command if os.getuid() else (*AS_POSTGRES, *command)
     return subprocess.run(words, cwd="/", capture_output=True, text=True, timeout=SECONDS, check=False)
 

@@ -1,4 +1,4 @@
-"""What Patroni keeps in etcd about the cluster that was replaced."""
+"""Deletes Patroni's state of the replaced cluster from etcd."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from typing import Any
 from bulkhead.node.etcd_gateway import Gateway, decode, encode, end_of
 
 ANSWER_SECONDS = 10
-# The cluster's settings and its identity stay the same. The rest would keep the restored member from
-# leading: who had every commit, how far the WAL went, whose lease it is.
+# The cluster's settings and its identity stay the same. The rest would keep the restored member from leading:
+# the synchronous members, the last WAL position and the leader's lease.
 KEPT = ("config", "initialize")
 
 
@@ -28,7 +28,7 @@ def forget(settings: Mapping[str, Any]) -> list[str]:
 
 
 def _answering(etcd: Mapping[str, Any]) -> Gateway:
-    """This host's own member is the first."""
+    """The first healthy member of etcd. This host's member is tried first."""
     for endpoint in etcd["hosts"]:
         gateway = Gateway(endpoint, etcd["cacert"], ANSWER_SECONDS)
         try:

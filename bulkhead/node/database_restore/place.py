@@ -1,4 +1,4 @@
-"""Where a restored database is on this host, and how far its restore is."""
+"""Where a restored database is on this host, and the progress of its restore."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ KINDS = (CLUSTER, COPY, DRILL)
 
 @dataclass(frozen=True)
 class Wish:
-    """What to restore. `id` identifies the operation, so that a repeated order finds its own work."""
+    """A restore request. `id` identifies the operation, so that a repeated request resumes it."""
 
     id: str
     target: str  # UTC, as PostgreSQL reads it
@@ -84,7 +84,7 @@ class Place:
         return found
 
     def note(self, **changes: Any) -> None:
-        """Adds to what `status` shows."""
+        """Updates the state that `status` shows."""
         replace(self.work / "state.json", json.dumps({**self.state(), **changes}))
 
     def write_wish(self, wish: Wish) -> None:
@@ -93,7 +93,7 @@ class Place:
 
 
 def make_directories(place: Place) -> None:
-    """All of them belong to the caller, who is PostgreSQL's user."""
+    """Creates the restore's directories. The caller, PostgreSQL's user, owns them."""
     os.umask(0o077)
     for name in ("", "socket", "spool", "lock", "tablespaces"):
         (place.work / name).mkdir(parents=True, exist_ok=True)

@@ -1,7 +1,7 @@
 """Copies a backup back and lets PostgreSQL recover to the wanted time, outside of Patroni.
 
-Nobody but this host's own user postgres can connect meanwhile. PostgreSQL's log is the only place that says
-whether the wanted time was reached, or only a consistent state.
+Only the local user postgres can connect meanwhile. PostgreSQL's log is the only place that says whether the
+wanted time was reached, or only a consistent state.
 """
 
 from __future__ import annotations
@@ -176,13 +176,13 @@ class Server:
             yield line.rstrip()
 
     def serve(self) -> None:
-        """Until somebody stops it."""
+        """Forwards PostgreSQL's log until it stops."""
         for _ in self._lines():
             pass
         self._process.wait()
 
     def stop(self) -> None:
-        """In good order: with a checkpoint, and with everything archived."""
+        """Shuts down cleanly, with a checkpoint and all WAL archived."""
         self._process.send_signal(signal.SIGINT)
         self.serve()
 

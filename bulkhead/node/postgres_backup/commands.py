@@ -2,7 +2,7 @@
 the repositories ready and begins a backup when one is due. So a new leader makes the backup that the last one
 did not finish. `full` and `incr` make one now.
 
-What it finds is in STATE, for `bulkhead status` (cluster/backups.py).
+It writes the results to STATE, for `bulkhead status` (cluster/backups.py).
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ LOOK = """
     FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'"""
 
 
-# Of a repository. Without an answer from it, what was found last stays.
+# A repository's initial state. If a repository does not answer, its last known state is kept.
 NOTHING: dict[str, Any] = {"archived": None, "backups": [], "lost_since": None, "running": None, "error": ""}
 
 
@@ -60,7 +60,7 @@ class Member:
 
 
 class Round:
-    """One look at all repositories, with the backups that are due."""
+    """One pass over all repositories that makes the backups that are due."""
 
     def __init__(self, member: Member, options: argparse.Namespace) -> None:
         self._member = member

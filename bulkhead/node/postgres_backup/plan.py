@@ -1,4 +1,4 @@
-"""Which backup is due."""
+"""Decides which backup is due."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Backup:
 
 
 def backup_of(found: dict[str, Any]) -> Backup:
-    """One of `pgbackrest info --output=json`."""
+    """Parses one backup of `pgbackrest info --output=json`."""
     lost = found.get("annotation", {}).get("lost-since")
     return Backup(
         label=found["label"],

@@ -16,7 +16,7 @@ ANSWER_SECONDS = 100
 
 
 class BackupError(Exception):
-    """pgBackRest's own words."""
+    """pgBackRest failed. The text is its error message."""
 
 
 def reason(printed: str) -> str:

@@ -1,7 +1,7 @@
 """Added to probes/node.py on application servers: pools whose requests wait, because every thread is busy.
 
-The request queue logs each request that waited or was slow (role gunicorn): since when and on which paths is
-read there, and only when something waits.
+The request queue logs each request that waited or was slow (role gunicorn). Only if requests wait, this probe
+reads the duration and the paths from that log.
 """
 
 import csv
@@ -13,11 +13,11 @@ from typing import Any
 
 from bulkhead.node.haproxy_socket import ask as ask_haproxy
 
-QUEUE = "queue:"  # what the names of its back ends begin with
+QUEUE = "queue:"  # prefix of the request queue's back ends
 QUEUE_SOCKET = pathlib.Path("/run/request-queue/admin.sock")
 BURST_SECONDS = 0.3  # shorter waits are normal
 RECENT_SECONDS = 600
-PAUSE_SECONDS = 30  # without a request that waited, what comes later is another time
+PAUSE_SECONDS = 30  # a gap this long between waiting requests ends a busy period
 SLOWEST = 3
 
 
@@ -26,7 +26,7 @@ def busy(_settings: dict[str, Any]) -> dict[str, dict[str, Any]]:
     of those that took most of the threads' time."""
     if not QUEUE_SOCKET.exists() or not waiting():
         return {}
-    time.sleep(BURST_SECONDS)  # between two looks: a burst is over at the second one
+    time.sleep(BURST_SECONDS)  # a burst is over by the second check
     found = waiting()
     lines = slow_requests() if found else []
     return {

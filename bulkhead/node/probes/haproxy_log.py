@@ -1,9 +1,9 @@
-"""Runs on a load balancer: what HAProxy logged of the pools since a place in the journal, in few bytes.
+"""Runs on a load balancer: prints HAProxy's log of the pools since a journal cursor, in compact form.
 
-The argument is JSON: {"cursor": a place or "", "ago": seconds, for want of a place, "limit": lines}. With
-"limit" 0 it only returns the place. The answer is JSON: {"cursor": ..., "truncated": ..., "now": seconds,
+The argument is JSON: {"cursor": a cursor or "", "ago": seconds, used without a cursor, "limit": lines}. With
+"limit" 0 it only returns the cursor. The answer is JSON: {"cursor": ..., "truncated": ..., "now": seconds,
 "lines": [[unix seconds, pool, server, status, milliseconds, termination], ...]}, all by this node's clock:
-the caller's may differ. docs/haproxy-log.md has what is read here.
+the caller's may differ. docs/haproxy-log.md describes the fields.
 """
 
 import json
@@ -20,7 +20,7 @@ LIMIT_SECONDS = 20  # of a journalctl that hangs
 
 def journal(*options: str) -> Generator[dict[str, Any], None, None]:
     """Entries as they come. Closing the generator ends journalctl."""
-    # A log is read for a deploy that goes on: the requests come first.
+    # Low priority: this runs during a deploy, and must not slow down requests.
     command = ["nice", "-n", "10", "timeout", str(LIMIT_SECONDS), "journalctl", "--quiet", "--all"]
     command += ["--output=json", "--output-fields=MESSAGE", *options]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
@@ -55,7 +55,7 @@ def line_of(entry: dict[str, Any]) -> list[Any] | None:
     the connection was accepted."""
     message = entry.get("MESSAGE")
     if not isinstance(message, str) or not message.startswith("{"):
-        return None  # HAProxy's own words
+        return None  # one of HAProxy's plain-text messages
     try:
         event = json.loads(message)
     except ValueError:
@@ -75,7 +75,7 @@ def line_of(entry: dict[str, Any]) -> list[Any] | None:
 
 def main(cursor: str, ago: float, limit: int) -> dict[str, Any]:
     if not limit:
-        # The last entry of all, so that there is a place before the first request as well.
+        # Use the journal's last entry, so that there is a cursor even before the first request.
         last = next(journal("--lines=1"), {"__CURSOR": ""})
         return {"cursor": last["__CURSOR"], "truncated": False, "lines": []}
     place = f"--after-cursor={cursor}" if cursor else f"--since=@{time.time() - ago:.6f}"

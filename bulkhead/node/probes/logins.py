@@ -1,8 +1,7 @@
 """Added to probes/node.py on hosts of the application: whether the database and the broker let it in.
 
-Each is asked over its own protocol with the settings that the application has, because only they say whether
-they are still right. An error here is a refusal, in the server's words. A server that does not answer refuses
-nothing: other parts report it.
+The probe logs in to each server with the application's settings, because only that proves them right. It
+returns the server's message for a refused login. Other parts report a server that does not answer.
 """
 
 import base64
@@ -27,7 +26,7 @@ def environment(settings: dict[str, Any]) -> dict[str, str]:
 
 def connect(address: str, port: int, authority: str, hello: bytes = b"") -> ssl.SSLSocket:
     context = ssl.create_default_context(cafile=authority)
-    # A given authority need not have every extension that Python's strict mode wants.
+    # An operator's CA may lack extensions that Python's strict mode requires.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     plain = socket.create_connection((address, port), timeout=ANSWER_SECONDS)
     if hello:
@@ -58,7 +57,7 @@ def refusal(login: Any, settings: dict[str, Any]) -> str | None:
     return reason
 
 
-# --- PostgreSQL: docs/protocol "Message Formats", RFC 5802 ----------------------------------------
+# --- PostgreSQL: its manual, "Message Formats"; RFC 5802 ------------------------------------------
 
 
 def database_login(settings: dict[str, Any]) -> str | None:
@@ -178,7 +177,7 @@ def cache_login(settings: dict[str, Any]) -> str | None:
 def cache_of_application(own: dict[str, str]) -> str | None:
     url, address = urllib.parse.urlsplit(own.get("CACHE_URL", "")), own["DATABASE_HOST"]
     if url.hostname != address or url.port is None:
-        return None  # the application has none, or one of its own
+        return None  # the application has no cache, or an external one
     with connect(address, url.port, own["DATABASE_SSLROOTCERT"]) as server:
         words = [urllib.parse.unquote(word or "").encode() for word in ("AUTH", url.username, url.password)]
         server.sendall(b"*3\r\n" + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))

@@ -32,18 +32,18 @@ from bulkhead.node.haproxy_socket import ask as ask_haproxy
 
 Settings = dict[str, Any]
 
-LIMIT_SECONDS = 2.5  # a screen's; an operation that is to act on the answer waits longer ("limit_seconds")
-# It answers in tens of milliseconds, or waits for a broker that is frozen: then metrics() has to do.
+LIMIT_SECONDS = 2.5  # for screens; an operation that acts on the answer sets a longer "limit_seconds"
+# The management API answers in tens of milliseconds, or hangs on a frozen broker. metrics() is the fallback.
 MANAGEMENT_SHARE = 0.4
 LEDGER = "/bulkhead/ledger/"
 LEDGER_PAGE = 100  # entries
-# What was used of each file system, on a file system in memory: a full disk takes nothing away from it.
+# Usage samples of each file system. They are in memory, so a full disk does not affect them.
 LOOKS = pathlib.Path("/run/bulkhead/disks")
 LOOKS_APART_SECONDS = 600
 LOOKS_KEPT_SECONDS = 86400
 PKI = "/etc/bulkhead/pki/"
 HOLD = pathlib.Path("/run/keepalived/hold")
-# What is asked of each queue.
+# The fields to request for each queue.
 COLUMNS = (
     "name,type,state,messages_ready,messages_unacknowledged,consumers,members,online,leader,head_message_timestamp,"
     "messages_ready_details,messages_unacknowledged_details,message_stats.publish_details,message_stats.ack_details"
@@ -51,7 +51,7 @@ COLUMNS = (
 
 
 def output(*command: str) -> str:
-    """What a command prints; its own words if it fails."""
+    """Returns a command's output. Raises its last error line if it fails."""
     done = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
     if done.returncode:
         words = done.stderr.strip().splitlines() or [f"it ended with code {done.returncode}"]
@@ -60,7 +60,8 @@ def output(*command: str) -> str:
 
 
 def addresses(_settings: Settings) -> list[str]:
-    """Those that it answers for: on lo is what an old owner keeps for its connections."""
+    """The addresses that this host answers for. Skips lo, where an old owner keeps one for its
+    connections."""
     links = json.loads(output("ip", "-json", "address", "show"))
     return [
         found["local"]
@@ -84,12 +85,12 @@ def units(settings: Settings) -> dict[str, Any]:
 
 
 def disks(settings: Settings) -> list[dict[str, Any]]:
-    """File systems that hold what is at these paths, and what of them was used at earlier looks."""
+    """The file systems of these paths, with their current and earlier usage."""
     return file_systems(settings["disks"])
 
 
 def volumes(settings: Settings) -> list[dict[str, Any]]:
-    """The same of file systems that others serve: a look at them may hang, and then hides nothing else."""
+    """Like disks(), for network file systems. A separate part, so that a hang hides nothing else."""
     return file_systems(settings["volumes"])
 
 
@@ -118,8 +119,8 @@ def usage(path: str) -> dict[str, dict[str, int]]:
 
 
 def remembered(path: str, space: int, inodes: int) -> list[list[float]]:
-    """What was used a day ago, or since when it is known, and at the last look but those of the last minutes:
-    [seconds ago, space, inodes]. This look is added, in a file that lasts until the next boot."""
+    """Two samples of [seconds ago, space, inodes]: the oldest within a day, and the newest that is at least
+    LOOKS_APART_SECONDS old. Also records the current usage, in a file that lasts until the next boot."""
     file = LOOKS / (urllib.parse.quote(path, safe="") + ".json")
     now = time.time()
     try:
@@ -139,7 +140,7 @@ def haproxy(_settings: Settings) -> dict[str, str]:
 
 
 def alive(_settings: Settings) -> int:
-    """What keepalived asks: whether HAProxy answers, and not only runs."""
+    """Repeats keepalived's check that HAProxy answers. Returns the HTTP status."""
     connection = http.client.HTTPConnection("127.0.0.1", 8405, timeout=LIMIT_SECONDS)
     connection.request("GET", "/alive")
     return connection.getresponse().status
@@ -161,7 +162,7 @@ def cloud(_settings: Settings) -> Any:
 
 
 def marked(room: pathlib.Path) -> list[str]:
-    """The files whose number is another than 0: keepalived takes each for a fault."""
+    """The files that contain a number other than 0. keepalived treats each as a fault."""
     files = sorted(room.iterdir()) if room.is_dir() else []
     return [file.name for file in files if file.read_text().strip() not in ("", "0")]
 
@@ -194,7 +195,7 @@ def ask(settings: Settings, port: int, path: str, body: str | None = None) -> An
 
 
 def patroni(settings: Settings) -> dict[str, Any]:
-    """What Patroni says, and what the host's own watch adds (bulkhead/node/postgres_watch.py)."""
+    """Patroni's status, and the findings of bulkhead/node/postgres_watch.py."""
     watch = pathlib.Path("/run/postgres-watch/state.json")
     return {
         "member": ask(settings, 8008, "/patroni"),
@@ -204,7 +205,7 @@ def patroni(settings: Settings) -> dict[str, Any]:
 
 
 def backups(_settings: Settings) -> dict[str, Any]:
-    """What the last look at the backups and the last restore drill found (bulkhead/cluster/backups.py)."""
+    """The results of the last backup check and restore drill (bulkhead/cluster/backups.py)."""
     files = {
         "state": pathlib.Path("/run/postgres-backup/state.json"),
         "drill": pathlib.Path("/var/lib/postgresql/restore/drill.json"),
@@ -221,8 +222,8 @@ def volume_backups(_settings: Settings) -> dict[str, Any] | None:
 
 
 def etcd(settings: Settings) -> dict[str, Any]:
-    """Whether it is healthy, and whether it leads: the status of a member tells that without a login only
-    before etcd 3.5.28."""
+    """Whether it is healthy, and whether it leads. Uses the metrics, because a member's status needs a login
+    since etcd 3.5.28."""
     metrics = fetch(settings, 2381, "/metrics").decode()
     leads = re.search(r"^etcd_server_is_leader 1$", metrics, re.MULTILINE) is not None
     return {"health": ask(settings, 2379, "/health"), "leads": leads}
@@ -300,22 +301,22 @@ def queues(settings: Settings) -> list[dict[str, Any]]:
 
 
 def critical(settings: Settings) -> list[str]:
-    """Queues that would have no majority without this broker. Their copies are asked for it, while what
-    queues() tells of them may be from before the broker was cut off from the others."""
+    """Queues that would have no majority without this broker. This check asks their replicas. The data of
+    queues() may be from before the broker was cut off from the others."""
     answer = manage(settings, "health/checks/node-is-quorum-critical")
     status, listed = answer.get("status"), answer.get("queues")
     if status == "ok":
         return []
-    # Without a list, its "failed" is about nothing that is known here.
+    # "failed" without a list of queues has an unknown cause.
     if status != "failed" or not listed:
         raise RuntimeError(f"the broker does not say which queues need it: {answer.get('reason', answer)}")
-    # Parts of the broker are listed as well, in a virtual host that is none.
+    # The list also has the broker's internal components, under a placeholder virtual host.
     return sorted(each["name"] for each in listed if each["virtual_host"] == settings["virtual_host"])
 
 
 def metrics(settings: Settings) -> dict[str, Any]:
-    """What this broker knows by itself: its alarms, and the depth of the queues that it leads. It answers
-    that at once when its management interface waits for a broker that is frozen."""
+    """This broker's alarms, and the depth of the queues that it leads. The metrics answer at once, even while
+    the management API waits for a frozen broker."""
     host = urllib.parse.quote(settings["virtual_host"], safe="")
     families = "family=queue_coarse_metrics&family=queue_consumer_count"
     detailed = fetch(settings, 15691, f"/metrics/detailed?vhost={host}&{families}").decode()

@@ -1,9 +1,8 @@
-"""Runs on a load balancer while somebody watches: prints which addresses it has, each time that they
-change and four times a second besides, so that its silence tells as well. The argument is how many seconds
-it runs.
+"""Runs on a load balancer: prints its addresses at each change. It also prints them four times a second, so
+that the caller can detect silence. The argument is the number of seconds to run.
 
-A line is JSON: [unix seconds, [addresses]]. No program is started for a look: twenty a second would be felt.
-Looks have their times, however long the one before took, and between them is the wait for the listener's end.
+A line is JSON: [unix seconds, [addresses]]. A check starts no process: twenty a second would load the host.
+Checks follow a fixed schedule. Between them, the program watches for the reader to disconnect.
 """
 
 import array
@@ -26,7 +25,8 @@ ROOM_BYTES = 512 * ENTRY_BYTES
 
 
 def owned(control: socket.socket) -> list[str]:
-    """Those that it answers for: on lo is what an old owner keeps for its connections."""
+    """The addresses that this host answers for. Skips lo, where an old owner keeps one for its
+    connections."""
     room = array.array("B", bytes(ROOM_BYTES))
     where, _length = room.buffer_info()
     given = fcntl.ioctl(control.fileno(), SIOCGIFCONF, struct.pack("iP", ROOM_BYTES, where))
@@ -50,16 +50,16 @@ def main() -> None:
     before: list[str] = []
     spoke = 0.0
     listener = select.poll()
-    listener.register(sys.stdout, 0)  # nothing to read or write: only that the other end is gone
+    listener.register(sys.stdout, 0)  # reports only that the reader has disconnected
     due = time.monotonic()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         while time.monotonic() < end:
             now = owned(control)
-            # By the looks' own times, of which sums are not exact: the look that is nearest.
+            # Sums of floats are inexact, so print at the check that is nearest to the interval.
             if now != before or due - spoke > WORD_SECONDS - LOOK_SECONDS / 2:
                 print(json.dumps([time.time(), now]), flush=True)
                 before, spoke = now, due
-            # After a standstill the next look is at once, and those that were missed are not made up for.
+            # After a freeze, check at once and skip the missed checks.
             at = time.monotonic()
             due = max(due + LOOK_SECONDS, at)
             if listener.poll(1000 * (due - at)):

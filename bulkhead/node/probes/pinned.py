@@ -19,7 +19,7 @@ TIMEOUT_SECONDS = 10
 
 def ask(order: dict[str, Any], port: int, path: str) -> list[Any]:
     context = ssl.create_default_context(cafile=PKI + "ca.crt")
-    # A given authority need not have every extension that Python's strict mode wants; HAProxy takes it too.
+    # An operator's CA may lack extensions that Python's strict mode requires. HAProxy accepts it too.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.load_cert_chain(PKI + "node.crt", PKI + "node.key")
     began = time.monotonic()

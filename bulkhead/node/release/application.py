@@ -18,7 +18,7 @@ OUTPUT_SECONDS = 5
 
 
 def as_application(node: Node, release: str) -> dict[str, Any]:
-    """Arguments of subprocess for it."""
+    """The subprocess arguments that run a command as the application."""
     node.require(release)
     tree = node.releases / release
     return {
@@ -70,7 +70,7 @@ def after(node: Node, release: str, words: Sequence[str]) -> None:
 def complete(
     node: Node, command: Sequence[str], setting: Mapping[str, Any], of_release: str, consequence: str
 ) -> None:
-    """Runs it to its end, even if the caller is gone."""
+    """Runs the command to completion, even if the caller is gone."""
     words = f"{' '.join(command)} {of_release}"
     # A migration that is cut off half-way is worse than one that nobody waits for: neither Ctrl-C nor a
     # closed terminal is passed on to it. Its deadline ends it.
@@ -99,7 +99,7 @@ def complete(
                 f"{words} took over {node.migrate_deadline_seconds} s and was stopped; {consequence}"
             ) from None
         finally:
-            # What it started may outlive it and hold its output open.
+            # Its child processes may outlive it and hold its output open.
             for each in copies:
                 each.join(OUTPUT_SECONDS)
     if code:
@@ -107,8 +107,7 @@ def complete(
 
 
 def copy(source: IO[str], target: TextIO) -> None:
-    """The migration writes to this program: if the caller is gone, writing to the caller directly would end
-    it."""
+    """Relays output. A migration that wrote directly to a disconnected caller would be killed."""
     for line in source:
         target.write(line)
         target.flush()

@@ -10,15 +10,15 @@ that runs. Background work can be drained: then no boot, converge or deploy star
     release receive --id ID --sha256 DIGEST --archive FILE    check and unpack
     release migrate ID                                        run the application's migrations once
     release after ID COMMAND                                  run the command that ends a deploy
-    release start ID                                          it gets ready beside the one that serves
+    release start ID                                          start ID beside the release that serves
     release switch ID                                         let ID take over in every service
-    release switch ID --later beat singles                    but for what runs once, until the next switch
-    release ensure                                            the current release runs and starts at boot
-    release reload [--kinds ...]                              take the environment as it is now
+    release switch ID --later beat singles                    leave these kinds until the next switch
+    release ensure                                            run the current release, now and at boot
+    release reload [--kinds ...]                              apply the current environment file
     release drain --by WHO                                    stop background work until `undrain`
     release undrain                                           start it again
     release restart                                           for changed sockets: refuses requests meanwhile
-    release list                                              what is here, as JSON
+    release list                                              releases and services, as JSON
     release prune --keep N                                    remove the oldest ones that nothing uses
     release retire [POOL ...]                                 remove all pools but these, or those described
 """
@@ -48,7 +48,7 @@ RELEASE_ID = re.compile(r"[0-9a-f]{12}")
 
 
 class LastingOutput:
-    """Standard output or error whose reader may go away: what was begun is still completed."""
+    """An output stream that ignores write errors, so that the work completes if the reader disconnects."""
 
     def __init__(self, stream: Any) -> None:
         self.stream = stream

@@ -1,4 +1,4 @@
-"""Stops the background work of this host until it is wanted again."""
+"""Stops the background work of this host until `release undrain`."""
 
 from __future__ import annotations
 
@@ -50,13 +50,13 @@ def stop(stopping: Mapping[str, Service], began: float) -> None:
                     f"{unit} did not stop at its deadline; look: systemctl status {unit}. "
                     "The node stays drained"
                 )
-        time.sleep(systemd.POLL_SECONDS)  # between two looks at a condition
+        time.sleep(systemd.POLL_SECONDS)  # polling interval
     # One that was killed at its deadline has not failed.
     systemd.systemctl("reset-failed", *stopping, check=False)
 
 
 def wait_for_runs(busy: Sequence[Timer], began: float) -> None:
-    """Each ends by itself at its time limit."""
+    """Waits for running timers. Each ends at its time limit at the latest."""
     waiting = list(busy)
     while waiting:
         still = timers.running(waiting)
@@ -70,7 +70,7 @@ def wait_for_runs(busy: Sequence[Timer], began: float) -> None:
                 )
         waiting = still
         if waiting:
-            time.sleep(systemd.POLL_SECONDS)  # between two looks at a condition
+            time.sleep(systemd.POLL_SECONDS)  # polling interval
 
 
 def ended(result: str, service: Service) -> str:
@@ -83,7 +83,7 @@ def ended(result: str, service: Service) -> str:
 
 
 def mark(content: dict[str, str]) -> None:
-    """The mark survives a power cut."""
+    """Writes the drain mark so that it survives a power cut."""
     host.DRAIN_MARK.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
     replace(host.DRAIN_MARK, json.dumps(content))
     sync_directory(host.DRAIN_MARK.parent)

@@ -1,4 +1,4 @@
-"""How the program ends when it cannot do what it was asked for."""
+"""The errors of `release` and their exit codes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This host: what the roles wrote about it, where its releases are, and what runs."""
+"""This host's settings from the roles, its releases and its running services."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class Node:
 
     @property
     def drained(self) -> dict[str, str] | None:
-        """What `drain` wrote, or None."""
+        """The drain mark, or None."""
         with contextlib.suppress(FileNotFoundError):
             found: dict[str, str] = json.loads(DRAIN_MARK.read_text())
             return found
@@ -67,7 +67,7 @@ class Node:
 
     @property
     def wanted(self) -> list[Service]:
-        """The services that are to run now."""
+        """The services that should run now."""
         return [service for service in self.services if not (service.drains and self.drained)]
 
     def target(self, link: pathlib.Path) -> str | None:
@@ -84,7 +84,7 @@ class Node:
         return self.target(self.previous_link)
 
     def record(self, release: str) -> dict[str, Any] | None:
-        """What `receive` wrote when the release was whole, or None."""
+        """The record that `receive` writes for a complete release, or None."""
         with contextlib.suppress(FileNotFoundError):
             found: dict[str, Any] = json.loads((self.releases / release / "received.json").read_text())
             return found
@@ -99,7 +99,7 @@ class Node:
         return sorted(path.name for path in self.releases.iterdir() if (path / "received.json").exists())
 
     def require(self, release: str) -> dict[str, Any]:
-        """The record of a release that has to be here."""
+        """The release's record. Raises Refusal if the release is not on this host."""
         record = self.record(release)
         if not record:
             here = ", ".join(self.installed()) or "none"
@@ -120,7 +120,7 @@ def load() -> Node:
 
 @contextlib.contextmanager
 def locked(action: str) -> Iterator[None]:
-    # Opened without truncating: the holder of the lock has written in it what it does.
+    # Opened without truncating: the file describes the current holder of the lock.
     with open(LOCK_FILE, "a+", encoding="utf-8") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -46,7 +46,7 @@ def without_frames(lines: Sequence[str]) -> list[str]:
 
 
 def without_repeats(lines: Sequence[str]) -> list[str]:
-    """Of lines that follow each other and differ in numbers only, the first and how many came after it."""
+    """Collapses consecutive lines that differ only in numbers into the first one and a count."""
     kept = []
     for _, alike in itertools.groupby(lines, key=lambda line: re.sub(r"\d+", "", line)):
         first, *others = alike

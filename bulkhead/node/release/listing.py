@@ -1,4 +1,4 @@
-"""What `release list` prints."""
+"""Builds the output of `release list`."""
 
 from __future__ import annotations
 
@@ -52,6 +52,6 @@ def _free_for_archives(node: Node) -> int | None:
 
 
 def status_texts(units: Sequence[str]) -> dict[str, str]:
-    """The last status that each unit sent to systemd: whether it consumes, who holds the lease."""
+    """The last status that each unit sent to systemd: whether it consumes, which host holds the lease."""
     found = systemd.shown(units, "StatusText") if units else {}
     return {unit: properties["StatusText"] for unit, properties in found.items()}

@@ -65,7 +65,7 @@ def digest(path: str) -> str:
 
 
 def unpack(archive: str, release: str, where: pathlib.Path) -> None:
-    """GNU tar takes a quarter of the time of Python's. It lets no name and no mode out of `where`, and
+    """GNU tar takes a quarter of the time of Python's. It changes no file or mode outside of `where`, and
     require_inside() checks the result."""
     tar = ["tar", "--extract", "--zstd", "--no-same-owner", "--no-same-permissions"]
     done = subprocess.run(
@@ -87,7 +87,7 @@ def unpack(archive: str, release: str, where: pathlib.Path) -> None:
 
 
 def require_inside(top: pathlib.Path, folder: str) -> None:
-    """Files, directories, and links that lead nowhere else: the release's own, and the system's Python."""
+    """Allows only files, directories, and links into the release or to the system's Python."""
     release = folder.partition("/")[0]
     with os.scandir(f"{top}/{folder}") as found:
         for entry in found:

@@ -1,4 +1,4 @@
-"""Has running services take changed settings."""
+"""Applies changed settings to running services."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SOCKETS_SECONDS = 30
 
 
 def reload(node: Node, kinds: Collection[str]) -> None:
-    """One service after the other; each finishes its work."""
+    """Reloads one service at a time; each finishes its work."""
     chosen = {
         service.unit(release): (service, release)
         for service, release in host.running(node)
@@ -62,6 +62,6 @@ def restart(node: Node) -> None:
                 raise
             time.sleep(systemd.POLL_SECONDS)  # between two tries
     services.wait_accepting(node.wanted, release)
-    # The next host's turn comes when this program ends, and no load balancer may miss both.
+    # The next host's turn comes when this program ends, and load balancers must never see both as down.
     time.sleep(LOAD_BALANCERS_SECONDS)
     print(f"restarted {release}", flush=True)

@@ -25,7 +25,7 @@ def prune(node: Node, keep: int, spare_too: Collection[str] = ()) -> None:
     records = {release: node.require(release) for release in node.installed() if release not in used}
     spare = sorted(records, key=lambda release: records[release]["received"], reverse=True)
     for release in spare[max(0, keep - len(used - {None})) :]:
-        # The record goes first: what is half removed is no release any more.
+        # Delete the record first, so that a partly removed release does not count as installed.
         (node.releases / release / "received.json").unlink()
         shutil.rmtree(node.releases / release)
         print(f"removed {release}", flush=True)
@@ -44,8 +44,8 @@ def in_use(node: Node) -> set[str]:
 
 
 def retire(node: Node, pools: Collection[str], dry_run: bool) -> None:
-    """Only when no load balancer sends anything there: each finishes its work, and its port is free. `pools`
-    stay: a dry run of Ansible has not written the settings that name them."""
+    """Removes pools that get no more traffic from load balancers. Each finishes its work and frees its port.
+    `pools` names those to keep, because a dry run of Ansible has not written the settings."""
     units = systemd.BOOT_LINKS.parent
     stay = {f"{node.application}-{name}" for name in pools} or {service.prefix for service in node.services}
     found = {
@@ -58,7 +58,7 @@ def retire(node: Node, pools: Collection[str], dry_run: bool) -> None:
         print("unchanged")
         return
     if not dry_run:
-        # The socket first: a connection that still comes would wake what has just stopped.
+        # Stop the socket first: a late connection would start the service again.
         systemd.systemctl("stop", *(f"{prefix}.socket" for prefix in gone))
         systemd.systemctl("stop", *(f"{prefix}{rest}" for prefix in gone for rest in ("@*", "-ready@*")))
         for prefix in gone:
@@ -71,7 +71,7 @@ def retire(node: Node, pools: Collection[str], dry_run: bool) -> None:
 
 def forget_services(node: Node) -> bool:
     """Ends and removes queues, processes and timers that the application no longer has. Each finishes its
-    work. Whether there were any."""
+    work. Returns whether there were any."""
     units = systemd.BOOT_LINKS.parent
     described = {f"{service.prefix}@.service" for service in node.services}
     described |= {unit for timer in node.timers for unit in (timer.unit, timer.service)}

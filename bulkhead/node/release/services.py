@@ -17,7 +17,7 @@ ACCEPT_SECONDS = 30
 
 
 class Service:
-    """Something of the application that runs as one systemd instance for each release."""
+    """A part of the application that runs as one systemd instance for each release."""
 
     kind = ""
     drains = False  # a drained host does not run it
@@ -25,7 +25,7 @@ class Service:
     def __init__(self, application: str, name: str, settings: dict[str, Any], role: dict[str, Any]) -> None:
         self.name = name
         self.settings = settings
-        self.role = role  # everything that the role wrote, for what its services share
+        self.role = role  # the role's settings, which its services share
         self.prefix = f"{application}-{name}"
         self.runtime = pathlib.Path("/run") / application / name
         self.start_deadline_seconds = settings["start_deadline_seconds"]
@@ -45,7 +45,7 @@ class Service:
         return True
 
     def close_websockets(self, release: str) -> None:
-        """On a drained server. Their clients connect again, to another one."""
+        """Closes websockets on a drained server. Their clients reconnect to another one."""
 
     def reload(self, release: str) -> str:
         """Services read their environment when they start. Other hosts take the work meanwhile."""
@@ -163,11 +163,11 @@ def wait_ready(services: Iterable[Service], release: str) -> None:
                     f"{unit}: release {release} is refused: {why}; {answer}\n{journal.last_words(unit)}"
                 )
         if waiting:
-            time.sleep(systemd.POLL_SECONDS)  # between two looks at a condition
+            time.sleep(systemd.POLL_SECONDS)  # polling interval
 
 
 def wait_accepting(services: Iterable[Service], release: str) -> None:
-    """Until a worker of each pool has opened the shared socket. It looks once a second, and when asked."""
+    """Waits until each pool accepts on its shared socket. Workers check each second and on a request."""
     limit = time.monotonic() + ACCEPT_SECONDS
     for service in services:
         if isinstance(service, Pool) and not service.is_accepting(release):
@@ -178,7 +178,7 @@ def wait_accepting(services: Iterable[Service], release: str) -> None:
                     f"{service.unit(release)}: release {release} is ready and current but takes no requests\n"
                     f"{journal.last_words(service.unit(release))}"
                 )
-            time.sleep(systemd.POLL_SECONDS)  # between two looks at a condition
+            time.sleep(systemd.POLL_SECONDS)  # polling interval
 
 
 def reload_workers(pool: Pool, unit: str) -> str:
@@ -197,7 +197,7 @@ def reload_workers(pool: Pool, unit: str) -> str:
         gone = not children(main) and systemd.systemctl("is-active", unit, check=False) != "active\n"
         if gone or time.monotonic() > limit:
             raise Refusal(f"{unit} did not come back from its reload\n{journal.last_words(unit)}")
-        time.sleep(systemd.POLL_SECONDS)  # between two looks at a condition
+        time.sleep(systemd.POLL_SECONDS)  # polling interval
     return "reloaded"
 
 

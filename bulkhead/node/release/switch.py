@@ -14,8 +14,8 @@ from bulkhead.node.release.services import Process, Single
 
 
 def start(node: Node, release: str) -> None:
-    """While the server is drained. What starts here takes nothing before `switch`, which waits until it is
-    ready, or ends it if another release is chosen."""
+    """Starts a release while the server is drained. It takes no requests until `switch`, which waits for it
+    to be ready, or stops it if another release is chosen."""
     node.require(release)
     units = [service.unit(release) for service in node.services if not service.drains]
     systemd.refresh(units)
@@ -75,13 +75,13 @@ def switch(node: Node, release: str, sha256: str | None, later: Collection[str] 
         systemd.systemctl("stop", *old)
         # A command that runs once in the cluster can begin only now.
         services.wait_ready([each for each in required if isinstance(each, Single)], release)
-    # An instance that failed earlier stays listed until it is forgotten.
+    # An instance that failed earlier stays listed until it is reset.
     systemd.systemctl("reset-failed", *node.units("*"), check=False)
     print(f"serving {release}", flush=True)
 
 
 def ensure(node: Node) -> None:
-    """For the role: what `current` names runs, starts at boot, and nothing else does."""
+    """Starts the current release and makes it the only one that starts at boot. The role calls this."""
     changed = remove.forget_services(node)
     changed = timers.ensure(node.timers) or changed
     static.collect(node)
@@ -108,7 +108,7 @@ def ensure(node: Node) -> None:
 
 
 def move(link: pathlib.Path, release: str) -> None:
-    """The link leads to the old release or to the new one, at every moment."""
+    """Points the link at the release atomically."""
     beside = link.with_name(f".{link.name}.new")
     beside.unlink(missing_ok=True)
     beside.symlink_to(f"releases/{release}")
@@ -125,7 +125,7 @@ def missing_at_boot(node: Node, release: str, later: Collection[str] = ()) -> li
 
 
 def enable_only(node: Node, release: str, later: Collection[str] = ()) -> bool:
-    """Whether that changed anything."""
+    """Makes this release the only one that starts at boot. Returns whether anything changed."""
     others = [
         service.unit(other)
         for service, other in host.enabled(node)

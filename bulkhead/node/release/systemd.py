@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from bulkhead.node.release.errors import Refusal
 
 BOOT_LINKS = pathlib.Path("/etc/systemd/system/multi-user.target.wants")
-POLL_SECONDS = 0.2  # between two looks at units
+POLL_SECONDS = 0.2  # polling interval
 
 Properties = dict[str, str]
 

@@ -32,7 +32,7 @@ class Timer:
 
     @property
     def last_run(self) -> dict[str, Any] | None:
-        """What this host knows of the last run in the cluster (bulkhead/node/timer.py)."""
+        """This host's record of the last run in the cluster (bulkhead/node/timer.py)."""
         with contextlib.suppress(OSError, ValueError):
             file = STATE / self.application / "timers" / f"{self.name}.json"
             found: dict[str, Any] = json.loads(file.read_text())
@@ -41,7 +41,7 @@ class Timer:
 
 
 def ensure(timers: Iterable[Timer]) -> bool:
-    """Has all of them wait for their due times. Whether that changed anything."""
+    """Enables and starts the timers. Returns whether anything changed."""
     units = [timer.unit for timer in timers]
     states = systemd.shown(units, "ActiveState", "UnitFileState") if units else {}
     wanted = {"ActiveState": "active", "UnitFileState": "enabled"}
@@ -52,7 +52,7 @@ def ensure(timers: Iterable[Timer]) -> bool:
 
 
 def running(timers: Iterable[Timer]) -> list[Timer]:
-    """Those whose command runs on this host now."""
+    """The timers whose command runs on this host now."""
     listed = {timer.service: timer for timer in timers}
     states = systemd.shown(listed, "ActiveState") if listed else {}
     return [

@@ -23,7 +23,7 @@ class VolumeError(Exception):
 
 
 def due(settings: Settings) -> bool:
-    """Backs up the volumes whose daily backup is due. Returns whether all are well."""
+    """Backs up the volumes whose daily backup is due. Returns whether all succeeded."""
     worked = True
     for volume in settings.volumes:
         moment = last_due(time.time(), settings.hour, volume.id)
@@ -34,7 +34,7 @@ def due(settings: Settings) -> bool:
 
 
 def _is_due(known: dict[str, Any], moment: float) -> bool:
-    """Also after a backup that failed. `bulkhead status` reports the fault until one works."""
+    """A failed backup stays due. `bulkhead status` reports the fault until one succeeds."""
     return bool(known.get("error")) or (known.get("last") or 0) < moment
 
 
@@ -102,7 +102,7 @@ def _require_files(volume: Volume, before: list[Snapshot]) -> None:
 
 
 def is_mounted(path: Path) -> bool:
-    """Also for a directory that is mounted at another place of the same file system."""
+    """Whether the path is a mount point. Also detects bind mounts within one file system."""
     places = (line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines())
     return str(path) in places
 

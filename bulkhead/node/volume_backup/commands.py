@@ -4,14 +4,14 @@ The service volume-backup@WORD calls it with one of these words:
 
     due            backs up each volume whose daily backup is due; a timer starts it every few minutes
     now, now-ID    backs up all volumes, or one
-    restore        restores what `begin` has ordered
+    restore        runs the restore that `begin` requested
     drill          restores a sample of each volume, checks it, and deletes it again
 
 Operations call it with these:
 
     look           the volumes and their backups, as JSON
     begin ORDER    starts a restore (restoring.py has the fields of this JSON)
-    status         how far the restore is, and the backups, as JSON
+    status         the restore's progress, and the backups, as JSON
     place          puts the restored directory in the place of the live one
 """
 

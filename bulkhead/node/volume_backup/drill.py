@@ -76,7 +76,7 @@ def _prove(settings: Settings, volume: Volume, store: Store, work: Path) -> tupl
 
 
 def sample(lines: Iterable[str], count: int) -> list[References]:
-    """Some of the repositories, each with the same chance, without all of them in memory."""
+    """A uniform random sample of the repositories, without loading all of them into memory."""
     chosen: list[str] = []
     for number, line in enumerate(lines):
         if number < count:
@@ -87,7 +87,7 @@ def sample(lines: Iterable[str], count: int) -> list[References]:
 
 
 def _restore(restic: Restic, snapshot: Snapshot, path: str, work: Path, room: int) -> int:
-    """The size of what was restored: nothing if it is larger than the room."""
+    """Restores a path and returns its size. Skips it and returns 0 if it is larger than `room`."""
     size = sum(int(each.get("size", 0)) for each in restic.entries(snapshot, path, recursive=True))
     if size > room:
         return 0
@@ -97,7 +97,7 @@ def _restore(restic: Restic, snapshot: Snapshot, path: str, work: Path, room: in
 
 
 def _random_directory(restic: Restic, snapshot: Snapshot, without: set[str]) -> str:
-    """One that has files but no repositories, such as a directory of uploads."""
+    """A random directory with files but no repositories, such as a directory of uploads."""
     path = ""
     while True:
         found = [

@@ -25,7 +25,7 @@ HG_LOCKS = (".hg/wlock", ".hg/store/lock")
 CHANGELOG = ".hg/store/00changelog.i"
 ENTRY_BYTES = 64  # of a changeset in the changelog
 INLINE = 1 << 16  # the data of a changeset follow its entry
-CLOCK_SECONDS = 60  # that clocks of hosts may differ; more repositories are rebuilt then, and none is wrong
+CLOCK_SECONDS = 60  # allowed clock skew; a larger value only rebuilds more repositories
 
 
 @dataclass(frozen=True)
@@ -120,7 +120,7 @@ class UnsoundError(Exception):
 
 
 def put_back(top: Path, wanted: References, since: float) -> None:
-    """Makes a restored repository the one that had these references. `since`: when they were read."""
+    """Resets a restored repository to these references. `since`: when they were read."""
     root = top / wanted.path
     if wanted.kind == GIT:
         _put_git_back(root, wanted)
@@ -164,7 +164,7 @@ def _put_hg_back(root: Path, wanted: References, since: float) -> None:
 
 
 def _written(store: Path, since: float) -> list[Path]:
-    """What a push may have written during the backup. Such files have more than the changelog, or less."""
+    """Files that a push may have written during the backup. They may be ahead of or behind the changelog."""
     files = (Path(directory, name) for directory, _, names in os.walk(store) for name in names)
     # The filer sets this time, and its clock may differ.
     return [
@@ -195,7 +195,7 @@ def _rebuild(root: Path, count: int) -> None:
 
 
 def _give(owner: os.stat_result, *paths: Path) -> None:
-    """To the repository's owner, with all that is below."""
+    """Gives the paths to the repository's owner, recursively."""
     if os.geteuid():
         return
     for path in paths:

@@ -28,7 +28,7 @@ FRACTION = re.compile(r"(?<=\.)(\d{6})\d*")
 
 
 class ResticError(Exception):
-    """restic's own words."""
+    """restic failed. The text is its error message."""
 
 
 @dataclass(frozen=True)
@@ -183,7 +183,7 @@ class Restic:
         self.run("restore", f"{snapshot.id}:{place}", f"--target={target}", *words)
 
     def entries(self, snapshot: Snapshot, path: str, *, recursive: bool = False) -> list[dict[str, Any]]:
-        """What a directory of the volume has, and itself. Empty if it does not exist."""
+        """A directory of the volume and its entries. Empty if it does not exist."""
         place = str(Path(snapshot.volume, path))
         found = self.run("ls", *(["--recursive"] if recursive else []), snapshot.id, place).stdout
         return [each for each in _messages(found.splitlines()) if "path" in each]

@@ -130,7 +130,7 @@ def _check(target: Path, found: list[References]) -> list[str]:
 
 
 def merge(source: Path, target: Path) -> Iterator[str]:
-    """Moves what is missing into the live directory. Yields what both have, which stays as it is."""
+    """Moves missing entries into the live directory. Yields paths that exist in both, and keeps those."""
     for entry in sorted(source.iterdir()):
         live = target / entry.name
         if not os.path.lexists(live):
@@ -142,7 +142,7 @@ def merge(source: Path, target: Path) -> Iterator[str]:
 
 
 def place(settings: Settings, wanted: Order) -> str:
-    """Puts what was restored into its place. Returns what was done."""
+    """Moves the restored files to their live path. Returns a message for the operator."""
     volume = settings.volume(wanted.volume)
     target = target_of(volume, wanted)
     restored, live = target / wanted.path, volume.path / wanted.path

@@ -1,4 +1,4 @@
-"""What role volume_backup has written for this host."""
+"""The settings that the role volume_backup writes for this host."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Settings:
     kept_days: int
     sample_bytes: int  # of a drill
     ca_file: str = ""
-    user: str = ""  # whose files the volumes have, where root may not read them: on clients of a file system
+    user: str = ""  # owner of the volumes' files, on clients of a file system where root cannot read them
 
     def volume(self, id: str) -> Volume:
         return next(volume for volume in self.volumes if volume.id == id)

@@ -1,4 +1,4 @@
-"""What `bulkhead status` shows of each volume (bulkhead/cluster/volume_backups.py). It survives a boot."""
+"""Each volume's state for `bulkhead status` (bulkhead/cluster/volume_backups.py). It survives a boot."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Ansible module: etcd's users, one prefix for each, and authentication enabled.
 
-A user has a role of its own name, and the role has one permission: to read and write below the prefix.
-A password is compared by signing in with it.
+A user has a role of the same name, and the role has one permission: to read and write below the prefix. A
+password is compared by signing in with it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Ansible module: announce a member without data to a cluster that exists.
 
 A member that is known by this address and has run before is removed first: without its data it has forgotten
-its votes and may not speak under its old identity.
+its votes and must not reuse its old identity.
 
 It is not added as a learner: etcd before 3.5.24 can forget that a learner was promoted, and Debian 13 has
 3.5.16.
@@ -35,7 +35,7 @@ def require_same_protocol(module: AnsibleModule, endpoints: list[str], ca_path: 
 
 
 def announce(gateway: Gateway, peer_url: str, check: bool) -> list[str]:
-    """What was done."""
+    """Adds the member to the cluster. Returns a list of the changes."""
     known = gateway.call("cluster/member/list").get("members", [])
     mine = [member for member in known if peer_url in member.get("peerURLs", [])]
     if any(not member.get("name") for member in mine):

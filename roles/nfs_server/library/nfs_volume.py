@@ -1,7 +1,7 @@
-"""Ansible module: the file system of a volume, made only where nothing is.
+"""Ansible module: creates a volume's file system, only on an empty device.
 
-A device with this volume's file system is left alone. One with anything else on it is refused, with what was
-found: also bytes that no program knows, since somebody wrote them.
+A device with this volume's file system is left alone. Any other content is reported and refused. That
+includes data in an unknown format, because somebody may need it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ OPTIONS: dict[str, Any] = {
 }
 
 MEBIBYTE = 1 << 20
-# Where file systems, databases and partition tables have their beginnings and their copies of them.
+# Where file systems, databases and partition tables keep their headers and backup headers.
 FIRST_BYTES = 16 * MEBIBYTE
 LAST_BYTES = MEBIBYTE
 NOTHING_FOUND = 2  # blkid(8)
@@ -29,11 +29,11 @@ MOST_INODES = 2**32 - 1
 
 
 class Refused(Exception):
-    """Nothing was written: said in one line."""
+    """Nothing was written. The message is one line."""
 
 
 def signature(module: AnsibleModule, device: str) -> dict[str, str]:
-    """What blkid knows of the device, by its names; nothing when it knows nothing."""
+    """The fields that blkid reports for the device. Empty if it finds no signature."""
     code, out, err = module.run_command(["blkid", "--probe", "--output", "export", device])
     if code == NOTHING_FOUND:
         return {}
@@ -43,7 +43,7 @@ def signature(module: AnsibleModule, device: str) -> dict[str, str]:
 
 
 def first_byte_written(device: str) -> int | None:
-    """Where the first byte is that is not zero, of the places that are looked at; None if there is none."""
+    """The offset of the first non-zero byte near the start or end of the device, or None."""
     with open(device, "rb", buffering=0) as file:
         size = file.seek(0, os.SEEK_END)
         for begin, end in ((0, min(FIRST_BYTES, size)), (max(0, size - LAST_BYTES), size)):
@@ -72,7 +72,7 @@ def make_command(device: str, size: int, *options: str) -> list[str]:
 
 
 def refuse_if_used(device: str) -> None:
-    """A mounted file system, swap, a member of an array: the kernel gives none of them away."""
+    """Refuses a device that the kernel holds: a mounted file system, swap or a member of an array."""
     try:
         os.close(os.open(device, os.O_RDONLY | os.O_EXCL))
     except OSError as error:
@@ -102,7 +102,7 @@ def is_made(module: AnsibleModule, device: str, uuid: str) -> bool:
 
 
 def prepare(module: AnsibleModule) -> bool:
-    """Whether there was something to do."""
+    """Creates the file system if it is missing. Returns whether it was missing."""
     wanted = module.params
     device = wanted["device"]
     try:

@@ -6,9 +6,8 @@ It also makes the group that may read the key. Two states, one task each:
   certificate there is good; `current` is true if nothing at all has to be installed.
 - `installed` checks that key, certificate and authorities belong together, then writes them.
 
-community.crypto signs on the controller; its modules for the node's half need python3-cryptography on
-every node, cannot say anything under --check on a host without it, and take five round trips for what
-is one here.
+community.crypto signs on the controller. On nodes, its modules would need python3-cryptography, could report
+nothing under --check on a host without it, and would take five round trips instead of one.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ SECONDS_PER_DAY = 86400
 
 
 class InputError(Exception):
-    """The input cannot be used: said in one line, before anything was written."""
+    """The input is invalid, and nothing was written. The message is one line."""
 
 
 def canonical(name: str) -> str:
@@ -47,7 +46,7 @@ def names_in(extension: str) -> set[str]:
 
 
 class Openssl:
-    """The openssl program; what is secret reaches it on standard input only."""
+    """The openssl program; secrets reach it on standard input only."""
 
     def __init__(self, module: AnsibleModule) -> None:
         self.module = module
@@ -55,7 +54,7 @@ class Openssl:
         self.reason = ""
 
     def __call__(self, *arguments: str, data: str | None = None) -> str | None:
-        """What it printed, or None if it failed; why it failed is then in `reason`."""
+        """Returns openssl's output. On failure, returns None and sets `reason`."""
         code, out, err = self.module.run_command(
             [self.program, *arguments],
             data=data,
@@ -121,7 +120,7 @@ class Node:
                 self.module.run_command(["groupadd", "--system", self.group], check_rc=True)
 
     def own_all(self) -> None:
-        """The group, and owner and mode of what is there already."""
+        """Creates the group and the directory, and sets the owner and mode of existing files."""
         self.make_group()
         if not self.directory.is_dir():
             self.changed = True
@@ -154,7 +153,7 @@ class Node:
 
 
 def why_not(openssl: Openssl, node: Node, names: list[str], authority: str, days: int) -> str:
-    """Why the node's certificate has to be made anew, or nothing."""
+    """Why the node's certificate must be reissued; empty if it is valid."""
     key, certificate = node.read(KEY), node.read(CERTIFICATE)
     if not key or not certificate:
         return "there is none yet"
@@ -171,7 +170,7 @@ def why_not(openssl: Openssl, node: Node, names: list[str], authority: str, days
 
 
 def request(openssl: Openssl, key: str, names: list[str]) -> str:
-    """What the authority is asked to sign. The controller checks that it is no more than this."""
+    """The certificate signing request. The controller checks that it asks for nothing more."""
     extensions = {
         "subjectAltName": ",".join(canonical(name) for name in names),
         "basicConstraints": "critical,CA:FALSE",

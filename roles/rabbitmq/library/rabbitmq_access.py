@@ -1,4 +1,4 @@
-"""Ansible module: RabbitMQ's virtual hosts, users, rights and dead letters; one call to look, one to act.
+"""Ansible module: RabbitMQ's virtual hosts, users, rights and dead letters; one call reads, one writes.
 
 Definitions are compared with what the cluster has, and only what differs is sent. Queues and exchanges that
 exist are left as they are. Passwords are compared by their salted hashes, and only a hash leaves this module.
@@ -58,7 +58,7 @@ OPTIONS: dict[str, Any] = {
 
 
 class BrokerError(Exception):
-    """What the broker's tool said, in one line."""
+    """rabbitmqctl's error, in one line."""
 
 
 def hash_of(password: str, salt: bytes, algorithm: str = ALGORITHM) -> str:
@@ -73,7 +73,7 @@ def is_password(password: str, user: Definition) -> bool:
 
 
 def wanted_policies(host: Definition) -> list[dict[str, Any]]:
-    """A dead letter leaves its queue when the other has it (at-least-once; only with reject-publish)."""
+    """A dead letter leaves its queue once its target has it (at-least-once; only with reject-publish)."""
     letters = host["dead_letters"]
     name = re.escape(letters)
     return [
@@ -91,7 +91,7 @@ def wanted_policies(host: Definition) -> list[dict[str, Any]]:
             },
         },
         {
-            # Looking at a dead letter and putting it back must never be what loses it.
+            # Inspecting and requeueing a dead letter must never drop it.
             "vhost": host["name"],
             "name": "dead_letters",
             "pattern": f"^{name}$",
@@ -131,7 +131,7 @@ def wanted_topology(host: Definition) -> dict[str, dict[str, Any]]:
 
 
 def same(wanted: Definition, live: Definition | None) -> bool:
-    """Whether the live one has all that is wanted; the broker adds fields of its own."""
+    """Whether the live definition has all wanted values. The broker adds other fields."""
     return live is not None and all(live.get(key) == value for key, value in wanted.items())
 
 
@@ -145,7 +145,7 @@ def differences(
     live: Definition,
     remove_old: Sequence[str] = (),
 ) -> tuple[dict[str, list[Definition]], list[str], list[str]]:
-    """What has to be sent, {kind: [definition]}; what has to go, [expression]; and all of it in words."""
+    """Returns the definitions to send by kind, the expressions that delete, and a list of all changes."""
     send: dict[str, list[Definition]] = {}
     drop: list[str] = []
     words: list[str] = []
@@ -213,12 +213,12 @@ def differences(
 
 
 def text(value: str) -> str:
-    """An Erlang binary of any text, with nothing in it that could end it."""
+    """An Erlang binary of any text, in base64 so that no character can end the literal."""
     return f'base64:decode(<<"{base64.b64encode(value.encode()).decode()}">>)'
 
 
 class Broker:
-    """The broker of this host, by its tool; expressions go through standard input, which nobody sees."""
+    """Calls this host's rabbitmqctl. Expressions use standard input, which other users cannot read."""
 
     def __init__(self, module: AnsibleModule) -> None:
         self._module = module
