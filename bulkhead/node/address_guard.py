@@ -381,7 +381,7 @@ def give_up(wanted: set[str], before: set[str]) -> None:
         print(f"{name} is given up: the other load balancer has it, or no other host is heard", flush=True)
     for name in before - wanted:
         (YIELD / name).unlink(missing_ok=True)
-        print(f"{name} may come here again", flush=True)
+        print(f"{name} is allowed on this host again", flush=True)
 
 
 def main(arguments: list[str]) -> int:

@@ -28,7 +28,7 @@ def checked(kind: str, key: str) -> str:
         try:
             return str(ipaddress.ip_network(key, strict=False))
         except ValueError as error:
-            raise RefusedError(f"{key!r} is no address or network. Example: {EXAMPLES[kind]}") from error
+            raise RefusedError(f"{key!r} is not an address or network. Example: {EXAMPLES[kind]}") from error
     words = key.split()
     fits = key.startswith("/") if kind == "path" else key.count("/") == 1 and not key.startswith("/")
     if words != [key] or not key.isprintable() or key.startswith("#") or not fits:

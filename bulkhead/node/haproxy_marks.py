@@ -301,7 +301,7 @@ def main(arguments: list[str]) -> int:
     )
     commands.add_parser("reload", help="save the marks and reload HAProxy (systemd runs this)")
     for mark, meaning in (
-        ("drain", "let a server finish what it has and give it nothing new"),
+        ("drain", "let a server finish its sessions and send it no new ones"),
         ("maint", "take a server out at once and stop checking it"),
         ("ready", "put a server back"),
     ):

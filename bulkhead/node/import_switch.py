@@ -67,7 +67,7 @@ def hand_over(source: Side, cluster: Side, settings: dict[str, Any]) -> dict[str
         refresh(source, cluster)
     behind = caught_up(out, into, settings["patience"])
     if behind > NEAR_SECONDS:
-        raise Refused(f"the copy is {behind:.0f} s behind, and users would wait for so long")
+        raise Refused(f"the copy is {behind:.0f} s behind, and users would wait that long")
     # Writers wait for these locks, so a rehearsal takes none.
     held = [] if rehearsal else [table.name for table in out.tables()]
     times = {}

@@ -114,7 +114,7 @@ def metrics(
         ),
         (
             "bulkhead_load_balancer_certificate_days",
-            "Whole days that a certificate is still valid; below 0: it has ended.",
+            "Whole days that a certificate is still valid; below 0: it has expired.",
             [({"file": file}, each) for file, each in days.items()],
         ),
         (
@@ -128,7 +128,7 @@ def metrics(
             [({"digest": digest}, 1)],
         ),
         ("bulkhead_load_balancer_broken", "Broken invariants; 0 is right.", [({}, broken)]),
-        ("bulkhead_load_balancer_looked_seconds", "Unix time of this look.", [({}, round(now))]),
+        ("bulkhead_load_balancer_looked_seconds", "Unix time of this check.", [({}, round(now))]),
     ]
     if misplaced:
         words = "1 if this host owns the address and the cloud sends its packets elsewhere."

@@ -87,7 +87,7 @@ def missing() -> str:
     """Why this broker must not stop now; an empty text if it may."""
     seen = status()
     if seen is None:
-        return "this broker does not answer its own tools"
+        return "this broker does not answer rabbitmqctl"
     away = sorted(set(seen["members"]) - set(seen["running"]))
     if away:
         return f"{', '.join(away)} is not running"
@@ -128,7 +128,7 @@ def drain() -> None:
         # Drained members know of each other, so of two restarts that begin at once neither goes on.
         seen = status()
         if seen is None or len(seen["drained"]) > 1:
-            others = ", ".join(seen["drained"]) if seen else "its own tools get no answer"
+            others = ", ".join(seen["drained"]) if seen else "rabbitmqctl gets no answer"
             raise RefusedError(f"the broker was not restarted: not the only one that is drained: {others}")
     except BaseException:
         run("rabbitmq-upgrade", "--silent", "revive")
@@ -144,7 +144,7 @@ def start(how: str, seconds: int) -> None:
     reason = wait_for(behind, until)
     revived = run("rabbitmq-upgrade", "--silent", "revive")
     if reason or revived.returncode != 0:
-        raise FailedError(f"the broker is back and not whole: {reason or last(revived)}.")
+        raise FailedError(f"the broker has started but is not healthy: {reason or last(revived)}.")
     say("done")
 
 
@@ -157,7 +157,7 @@ def attend() -> str:
     empty text."""
     seen = status()
     if seen is None:
-        return "this broker does not answer its own tools"
+        return "this broker does not answer rabbitmqctl"
     running, members = seen["running"], seen["members"]
     if len(running) > len(members) // 2:
         if is_open() or f"rabbit@{socket.gethostname()}" in seen["drained"]:

@@ -118,7 +118,7 @@ def key_line(found: dict[str, Any]) -> str:
         return ""
     number, algorithm, blob = found["id"], found["algorithm"], found["blob"]
     if type(number) is not int or not ALGORITHM.fullmatch(algorithm) or not BLOB.fullmatch(blob):
-        raise Refusal("The application's answer is no key.")
+        raise Refusal("The application's answer is not a valid key.")
     return f'restrict,command="{PROGRAM} command {number}" {algorithm} {blob}'
 
 

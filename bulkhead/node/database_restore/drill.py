@@ -69,7 +69,7 @@ def check(place: Place, wish: Wish, marker_seconds: int) -> None:
     oldest = target - 3 * marker_seconds
     if not oldest <= marked <= target:
         when = datetime.fromtimestamp(marked, UTC)
-        raise HostError(f"restored to {wish.target}, but its marker is of {when:%Y-%m-%d %H:%M:%S} UTC")
+        raise HostError(f"restored to {wish.target}, but its marker is from {when:%Y-%m-%d %H:%M:%S} UTC")
     done = subprocess.run(
         [
             str(place.programs / "pg_amcheck"), f"--host={place.socket}", "--all", "--install-missing",

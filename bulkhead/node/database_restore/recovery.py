@@ -159,7 +159,7 @@ class Server:
                 found["timeline"] = int(match[1])
             elif NOT_REACHED in line:
                 last = found.get("last_commit", "the backup itself")
-                reason = f"the archive ends before the wanted time; its last transaction is of {last}"
+                reason = f"the archive ends before the wanted time; its last transaction is from {last}"
             elif match := BAD.search(line):
                 reason = reason or match[1]
             elif READY in line:

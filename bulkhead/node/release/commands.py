@@ -64,7 +64,7 @@ class LastingOutput:
 
 def release_id(word: str) -> str:
     if not RELEASE_ID.fullmatch(word):
-        raise argparse.ArgumentTypeError(f"{word!r} is no release id (12 hexadecimal digits)")
+        raise argparse.ArgumentTypeError(f"{word!r} is not a release id (12 hexadecimal digits)")
     return word
 
 
@@ -113,11 +113,11 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     action = actions.add_parser("prune")
     action.add_argument("--keep", type=int, required=True)
     action.add_argument(
-        "--spare", nargs="+", type=release_id, default=[], help="releases that other nodes may want back"
+        "--spare", nargs="+", type=release_id, default=[], help="releases that other nodes may roll back to"
     )
     action = actions.add_parser("retire")
-    action.add_argument("pools", nargs="*", metavar="POOL", help="one that stays")
-    action.add_argument("--dry-run", action="store_true", help="only say which")
+    action.add_argument("pools", nargs="*", metavar="POOL", help="a pool to keep")
+    action.add_argument("--dry-run", action="store_true", help="only list the pools to remove")
     return parser.parse_args(arguments)
 
 

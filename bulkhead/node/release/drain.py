@@ -47,7 +47,7 @@ def stop(stopping: Mapping[str, Service], began: float) -> None:
                 print(f"{unit}: {how} after {time.monotonic() - began:.0f} s", flush=True)
             elif time.monotonic() - began > service.drain_deadline_seconds + MARGIN_SECONDS:
                 raise Refusal(
-                    f"{unit} did not stop at its deadline; look: systemctl status {unit}. "
+                    f"{unit} did not stop at its deadline; see: systemctl status {unit}. "
                     "The node stays drained"
                 )
         time.sleep(systemd.POLL_SECONDS)  # polling interval
@@ -65,7 +65,7 @@ def wait_for_runs(busy: Sequence[Timer], began: float) -> None:
                 print(f"{timer.service}: ended after {time.monotonic() - began:.0f} s", flush=True)
             elif time.monotonic() - began > timer.timeout_seconds + MARGIN_SECONDS:
                 raise Refusal(
-                    f"{timer.service} did not end at its time limit; look: systemctl status {timer.service}. "
+                    f"{timer.service} did not end at its time limit; see: systemctl status {timer.service}. "
                     "The node stays drained"
                 )
         waiting = still
@@ -75,7 +75,7 @@ def wait_for_runs(busy: Sequence[Timer], began: float) -> None:
 
 def ended(result: str, service: Service) -> str:
     if result == "timeout":
-        returns = ", what it had goes back to the queue," if service.kind == "queues" else ""
+        returns = ", its tasks go back to the queue," if service.kind == "queues" else ""
         return f"killed at its deadline{returns}"
     if result == "success":
         return "ended what it had"

@@ -127,7 +127,7 @@ def locked(action: str) -> Iterator[None]:
         except BlockingIOError:
             lock.seek(0)
             raise Busy(
-                f"another run holds the lock on this node: {lock.read().strip()}; wait for its end"
+                f"another run holds the lock on this node: {lock.read().strip()}; wait until it ends"
             ) from None
         lock.truncate(0)
         lock.write(f"pid {os.getpid()}, {action}, since {time.strftime('%H:%M:%S')}")

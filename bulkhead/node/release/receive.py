@@ -109,7 +109,7 @@ def require_for_this_host(node: Node, release: str, tree: pathlib.Path, archive:
     try:
         manifest = json.loads((tree / "release.json").read_text())
     except FileNotFoundError:
-        raise Refusal(f"{archive} holds no {release}/release.json: it is no release") from None
+        raise Refusal(f"{archive} holds no {release}/release.json: it is not a release") from None
     if manifest["id"] != release or manifest["application"] != node.application:
         raise Refusal(
             f"the archive is release {manifest['id']} of {manifest['application']}, not {release} "
@@ -119,5 +119,5 @@ def require_for_this_host(node: Node, release: str, tree: pathlib.Path, archive:
         if manifest[what] != here:
             raise Refusal(
                 f"release {release} was built for {manifest[what]}, this node is {here} ({what}): "
-                "take a builder of the nodes' own platform"
+                "use a builder with the same platform as the nodes"
             )

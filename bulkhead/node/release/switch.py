@@ -71,7 +71,7 @@ def switch(node: Node, release: str, sha256: str | None, later: Collection[str] 
         if other != release and service.kind not in later
     ]
     if old:
-        print(f"stopping {' '.join(old)}: it takes nothing new and ends what it has", flush=True)
+        print(f"stopping {' '.join(old)}: it takes nothing new and finishes its work", flush=True)
         systemd.systemctl("stop", *old)
         # A command that runs once in the cluster can begin only now.
         services.wait_ready([each for each in required if isinstance(each, Single)], release)

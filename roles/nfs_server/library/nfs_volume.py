@@ -89,14 +89,14 @@ def is_made(module: AnsibleModule, device: str, uuid: str) -> bool:
         said = ", ".join(f"{name.lower()} {found[name]}" for name in names) or "it has a signature"
         raise Refused(
             f"{device} is not empty: {said}. If it is this volume's data, type: tune2fs -U {uuid} {device}. "
-            f"If it may go, type: wipefs --all {device}"
+            f"To erase it, type: wipefs --all {device}"
         )
     refuse_if_used(device)
     place = first_byte_written(device)
     if place is not None:
         raise Refused(
             f"{device} is not empty: there is data at byte {place}, of a kind that blkid does not know. "
-            f"If it may go, type: blkdiscard --zeroout {device}"
+            f"To erase it, type: blkdiscard --zeroout {device}"
         )
     return False
 

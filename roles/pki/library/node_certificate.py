@@ -162,7 +162,7 @@ def why_not(openssl: Openssl, node: Node, names: list[str], authority: str, days
     if not openssl.accepted(certificate, authority):
         return f"the authority refuses it: {openssl.reason}"
     if openssl("x509", "-noout", "-checkend", str(days * SECONDS_PER_DAY), data=certificate) is None:
-        return f"it ends in less than {days} days"
+        return f"it expires in less than {days} days"
     extension = openssl("x509", "-noout", "-ext", "subjectAltName", data=certificate) or ""
     if names_in(extension) != {canonical(name) for name in names}:
         return "its names are not the wanted ones"
