@@ -1,10 +1,10 @@
-"""Celery, as every process of the application uses it: `from forge.celery import app`.
+"""The Celery app for all processes: `from forge.celery import app`.
 
-Queues are quorum queues on a topic exchange, declared here and nowhere else: Celery reads the declaration to
-leave global QoS alone, which such queues refuse. How often a message may be delivered, and where it goes
-after that, is the virtual host's policy (role rabbitmq): a declaration could never be changed.
+Queues are quorum queues on a topic exchange, declared only here. Celery reads the declaration and turns off
+global QoS, which such queues reject. The delivery limit and dead-lettering are set by the virtual host's
+policy (role rabbitmq), because a declaration cannot be changed later.
 
-Tasks have no countdown and no ETA here. What has to come later is a row of the database (forge.jobs).
+Tasks have no countdown or ETA. Delayed work is stored in the database (forge.jobs).
 """
 
 import os
@@ -29,8 +29,10 @@ def queue(name: str) -> Queue:
 
 
 class Consumer(WorkerConsumer):
-    """Celery's own, less the step that prepares delayed messages: at each reconnection it asks every broker
-    of the list in turn, 15 s for each one that is away, before the worker takes its first message."""
+    """Celery's consumer without the step for delayed messages.
+
+    On each reconnect, that step contacts every broker. It delays the worker by 15 s for each that is down.
+    """
 
     class Blueprint(WorkerConsumer.Blueprint):
         default_steps = [
@@ -40,8 +42,7 @@ class Consumer(WorkerConsumer):
 
 app = Celery("forge", set_as_current=True)
 app.conf.update(
-    # In this order, each time from the next one on: the front end that knows which brokers live, and every
-    # broker.
+    # Tried round-robin: first the front end, which knows the healthy brokers, then each broker.
     broker_url=settings.BROKER_URLS or "memory://",
     # `server_hostname: None` makes Kombu check the certificate against each broker's own name.
     broker_use_ssl={
@@ -53,7 +54,7 @@ app.conf.update(
     else None,
     broker_connection_timeout=3,
     broker_heartbeat=20,
-    # A worker outlives any broker: it asks one after the other for as long as it takes.
+    # A worker keeps trying the brokers in turn until one answers.
     broker_connection_retry_on_startup=True,
     broker_connection_max_retries=None,
     broker_transport_options={
@@ -68,28 +69,28 @@ app.conf.update(
     task_serializer="json",
     accept_content=["json"],
     task_ignore_result=True,  # results are rows of the database
-    # A message is answered when its task has ended. When the worker, its host or its broker dies meanwhile,
-    # the message is delivered again, so every task can be run twice.
+    # A message is acknowledged after its task ends. If the worker, its host or its broker dies before that,
+    # the message is redelivered, so any task may run twice.
     task_acks_late=True,
     task_reject_on_worker_lost=True,
-    # The message of a task whose connection is lost is on its way to somebody else already.
+    # After a lost connection, the broker already redelivers the message to another worker.
     worker_cancel_long_running_tasks_on_connection_loss=True,
     worker_consumer="forge.celery:Consumer",
-    # Orders go to units (systemctl) and not to the broker, where they could be lost.
+    # Workers are controlled with systemctl. Commands sent through the broker could be lost.
     worker_enable_remote_control=False,
     worker_send_task_events=False,
     worker_hijack_root_logger=False,
     enable_utc=True,
 )
-# Celery would close the database's connection after every task: a new one costs more than most tasks do. As
-# between requests, it is kept, tried before it is used, and renewed when it is old.
+# Celery would close the database connection after every task, and reconnecting costs more than most tasks. As
+# between requests, the connection is kept, checked before use, and replaced when it is old.
 app.conf["CELERY_DB_REUSE_MAX"] = sys.maxsize
 task_prerun.connect(lambda **_: close_old_connections(), weak=False)
 app.autodiscover_tasks(["forge.jobs", "forge.repositories"])
 
 
 def short_connection() -> Connection:
-    """For callers that cannot wait: every step is bounded. Not for workers, which listen for long."""
+    """Returns a connection with a short timeout on every step. Not for workers, which wait for messages."""
     return app.connection_for_write(
         connect_timeout=1,
         heartbeat=0,

@@ -1,4 +1,4 @@
-"""What /readyz asks. A later tier adds its check here: a function, its name and its scope."""
+"""The checks behind /readyz. To add one, write a function and give it a name and a scope."""
 
 import tempfile
 
@@ -16,7 +16,7 @@ def runtime_directory() -> str:
     directory = settings.RUNTIME_DIRECTORY or tempfile.gettempdir()
     with tempfile.TemporaryFile(dir=directory) as file:
         file.write(b"forge")
-    return f"{directory} takes files"
+    return f"{directory} is writable"
 
 
 @check("static files", Scope.NODE)
@@ -43,15 +43,15 @@ def database() -> str:
 
 @check("broker", Scope.SHARED)
 def broker() -> str:
-    """Pages go on without it: their jobs wait in the database."""
+    """Pages work without a broker: their jobs wait in the database."""
     global _kept_broker
     if not settings.BROKER_URLS:
         return "no broker is configured: jobs wait in the database"
-    kept, _kept_broker = _kept_broker, None  # given back only when it has answered
+    kept, _kept_broker = _kept_broker, None  # put back only if the broker answers
     try:
         if kept is None:
             kept = short_connection()
-        # A question that goes to the broker and back. The exchange is RabbitMQ's own.
+        # A round trip to the broker. This exchange is built into RabbitMQ.
         kept.default_channel.exchange_declare("amq.topic", "topic", passive=True)
     except Exception:
         if kept is not None:

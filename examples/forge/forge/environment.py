@@ -1,4 +1,4 @@
-"""Reads the settings from the environment and names everything that is wrong with them in one error."""
+"""Reads settings from the environment and reports all problems in one error."""
 
 import json
 from collections.abc import Mapping
@@ -44,7 +44,7 @@ class Environment:
             raise ImproperlyConfigured(
                 "\n  ".join(
                     [
-                        "the environment of this process does not fit (README.md has the table):",
+                        "the environment of this process is invalid (README.md has the table):",
                         *self._problems,
                     ]
                 )
@@ -56,7 +56,7 @@ VOLUME_STATES = ("active", "read_only", "retired")
 
 
 def read_volumes(environment: Environment) -> list[dict[str, object]]:
-    """VOLUMES: a JSON list of volumes, each with all of VOLUME_FIELDS. Not set: none."""
+    """Parses VOLUMES, a JSON list of objects with all VOLUME_FIELDS. The default is no volumes."""
     text = environment.optional("VOLUMES", default="[]")
     try:
         volumes = json.loads(text)

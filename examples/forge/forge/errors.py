@@ -1,4 +1,4 @@
-"""Error answers: a page for people, JSON under /api/. None of them asks the database who is signed in."""
+"""Error responses: HTML, or JSON under /api/. None of them looks up the user in the database."""
 
 import sys
 
@@ -14,7 +14,7 @@ PAGES = {
     403: ("Not allowed", "Your account may not do this."),
     404: (
         "Not found",
-        "There is nothing at this address. It may have moved, or there is a slip in the spelling.",
+        "There is nothing at this address. It may have moved, or the address has a typo.",
     ),
     500: (
         "Something broke here",

@@ -1,8 +1,8 @@
-"""Liveness and readiness: the registry of checks, how they are asked, and the two endpoints.
+"""Liveness and readiness: the registry of checks and the two endpoints.
 
-A check is a function that returns a few words for the operator, or raises. It runs in a thread of its
-own, one at a time: a dependency that never answers (a black hole, a dead NFS server) costs one thread
-and not the answer to the load balancer.
+A check is a function that returns a short message for the operator, or raises. It runs in a separate thread,
+one run at a time. A dependency that hangs (a black hole, a dead NFS server) therefore blocks one thread, but
+not the response to the load balancer.
 """
 
 import enum
@@ -17,18 +17,18 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 
 # A load balancer's check waits a few seconds at most; past this a check counts as failed.
 DEADLINE_SECONDS = 1.0
-# To refuse requests takes more: a dependency that is slow for a moment still answers them.
+# Requests are refused only after this longer time, because a briefly slow dependency still serves them.
 GONE_SECONDS = 3.0
-# Each load balancer asks for each pool about once a second: they share one result.
+# Each load balancer checks each pool about once a second. These checks share one result.
 FRESH_SECONDS = 1.0
-# How long a failure is believed without a newer result.
+# How long a failure stays valid without a newer result.
 BELIEVED_SECONDS = 5.0
 
 
 class Scope(enum.StrEnum):
-    NODE = "node"  # a cause of this node: the load balancer must send requests elsewhere
-    SHARED = "shared"  # a dependency of all nodes: sending requests elsewhere mends nothing
-    # A part of the work, on all nodes: the rest goes on, and a release that mends it must not be refused.
+    NODE = "node"  # a fault of this node: the load balancer must send requests elsewhere
+    SHARED = "shared"  # a dependency of all nodes: sending requests elsewhere does not help
+    # Affects part of the work on all nodes. The rest continues, and a release with a fix must be accepted.
     PART = "part"
 
 
@@ -54,7 +54,7 @@ class Check:
         self._result: Result | None = None
 
     def ask(self, max_age_seconds: float = FRESH_SECONDS) -> None:
-        """Start the probe, unless one is under way or the last result is young enough."""
+        """Starts the probe, unless one is running or the last result is recent enough."""
         with self._lock:
             if not self._idle.is_set():
                 return
@@ -65,12 +65,12 @@ class Check:
         threading.Thread(target=self._run, name=f"check {self.name}", daemon=True).start()
 
     def wait(self) -> Result:
-        """The newest result; a probe under way gets until its deadline to bring a newer one."""
+        """Returns the latest result. Waits for a running probe until its deadline."""
         self._idle.wait(max(0.0, self._started_at + DEADLINE_SECONDS - time.monotonic()))
         return self._latest()
 
     def is_known_to_fail(self) -> bool:
-        """For callers that must not wait: is the last answer a failure, and is it recent?"""
+        """Returns whether the last result is a recent failure. Never blocks."""
         latest = self._latest()
         if latest.ok:
             return False
@@ -78,11 +78,10 @@ class Check:
         return time.monotonic() - latest.finished_at < BELIEVED_SECONDS
 
     def still_fails(self) -> bool:
-        """For requests that are lost if it fails: has it come back since the last answer?
+        """Returns whether the dependency is still down. For requests that cannot succeed without it.
 
-        A few requests at a time wait for a new answer, until the deadline: without them, what has come back
-        would be noticed only by a request that is refused. The others are refused at once, as long as it is
-        known to fail.
+        A few requests at a time wait for a new result, up to the deadline. Otherwise the first request after
+        a recovery would still be refused. The other requests use the last known result.
         """
         if self._latest(unless_slow=True).ok:
             return False
@@ -90,7 +89,7 @@ class Check:
             return self.is_known_to_fail()
         try:
             until = time.monotonic() + DEADLINE_SECONDS
-            for _ in range(2):  # a probe that is under way may have begun before it came back
+            for _ in range(2):  # a running probe may have started before the recovery
                 self.ask(max_age_seconds=0)
                 self._idle.wait(max(0.0, until - time.monotonic()))
                 if self._latest(unless_slow=True).ok:
@@ -115,7 +114,7 @@ class Check:
     def _run(self) -> None:
         try:
             ok, detail = True, self._probe()
-        except Exception as error:  # whatever a probe raises is its answer
+        except Exception as error:  # any exception is a failed check
             ok, detail = False, f"{type(error).__name__}: {' '.join(str(error).split())}"
         finished_at = time.monotonic()
         with self._lock:
@@ -128,7 +127,7 @@ registry: list[Check] = []
 
 
 def check(name: str, scope: Scope) -> Callable[[Callable[[], str]], Check]:
-    """Decorator: the function becomes a check that /readyz asks from now on."""
+    """Decorator that registers the function as a check for /readyz."""
 
     def register(probe: Callable[[], str]) -> Check:
         registry.append(Check(name, scope, probe))

@@ -1,4 +1,4 @@
-"""What every part of the JSON API does in one way: who asks, what the body holds, how an error is told.
+"""Shared helpers of the JSON API: authentication, body parsing and error responses.
 
 Only the Authorization header counts, never the session's cookie. A foreign site can make a browser send a
 cookie but not that header, so these views need no CSRF token.
@@ -13,7 +13,7 @@ from forge.accounts.models import Account, ApiToken
 
 
 class BadBody(ValueError):
-    """The words are for the client."""
+    """The request body is invalid. The message is shown to the client."""
 
 
 def account_of(request: HttpRequest) -> Account | None:
@@ -22,15 +22,15 @@ def account_of(request: HttpRequest) -> Account | None:
 
 
 def texts_of(request: HttpRequest, fields: Sequence[str]) -> dict[str, str]:
-    """The body: an object of texts with these names and no others."""
+    """Parses the body, which must be a JSON object of strings with no keys other than `fields`."""
     try:
-        # Encoding again refuses half characters ("\\ud800"): JSON has them, PostgreSQL cannot keep them.
+        # Encoding rejects lone surrogates ("\\ud800"): JSON allows them, PostgreSQL cannot store them.
         data = json.loads(request.body)
         json.dumps(data, ensure_ascii=False).encode()
     except (ValueError, RecursionError):
         raise BadBody("The body is not JSON in UTF-8.") from None
     if not isinstance(data, dict) or not all(isinstance(value, str) for value in data.values()):
-        raise BadBody(f"The body must be an object of texts: {', '.join(fields)}.")
+        raise BadBody(f"The body must be an object of strings: {', '.join(fields)}.")
     unknown = sorted(set(data) - set(fields))
     if unknown:
         raise BadBody(f"Unknown: {', '.join(unknown)}. Known: {', '.join(fields)}.")

@@ -1,4 +1,4 @@
-"""Only with FORGE_LAB=1: what tests of the cluster need and no user does."""
+"""Views for the cluster's tests, enabled only with FORGE_LAB=1."""
 
 import time
 from collections.abc import Iterator
@@ -43,5 +43,5 @@ def _number(request: HttpRequest, name: str, most: int) -> int | HttpResponse:
 def _chunks(seconds: int) -> Iterator[str]:
     for number in range(1, seconds + 1):
         yield f"chunk {number} of {seconds} from {settings.NODE_NAME} {settings.RELEASE_ID}\n"
-        time.sleep(1)  # not a wait for anything: the pace is what this response is for
+        time.sleep(1)  # this response is slow on purpose
     yield "end\n"

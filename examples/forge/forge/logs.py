@@ -1,4 +1,4 @@
-"""One JSON object per line on stdout: journald keeps it, and nothing has to guess where a message ends."""
+"""Logs one JSON object per line to stdout for journald, so that message boundaries are clear."""
 
 import datetime
 import json
@@ -6,7 +6,7 @@ import logging
 
 from django.conf import settings
 
-# What callers may add with `extra=`; anything else in a record is Python's own.
+# Fields that callers can add with `extra=`. A record's other attributes belong to Python.
 EXTRA_FIELDS = ("account", "repository", "client", "status_code", "job")
 
 

@@ -32,8 +32,8 @@ def response_headers(get_response: Handler) -> Handler:
 
 
 def database_gate(get_response: Handler) -> Handler:
-    """While the primary is known to be away, a standby answers what only reads, and the rest is answered 503.
-    A few requests wait for it to come back.
+    """While the primary is known to be down, serves reads from a standby and returns 503 for the rest. A few
+    requests first wait for the primary to recover.
 
     Without it every thread waits for the connect timeout in turn, health checks queue behind them, and
     the load balancers take all nodes out of the pool for a fault that none of them has.
@@ -61,15 +61,15 @@ def only_reads(request: HttpRequest) -> bool:
 
 
 def answer_again(request: HttpRequest, exception: Exception) -> HttpResponse | None:
-    """A request that only reads, and whose database connection was lost on the way, is answered on a new one.
+    """Retries a read-only request on a new connection if it lost its database connection.
 
-    Connections end when the primary moves, and when a load balancer that carries them does. Those that are
-    idle are renewed unnoticed; only the requests of that moment would hear of it.
+    Connections break when the primary or a load balancer fails over. Idle ones are replaced silently, so only
+    requests in progress are affected.
     """
     if not only_reads(request) or not standby.was_lost(exception):
         return None
     view, arguments, named = request.resolver_match
-    return standby.answered(lambda: view(request, *arguments, **named))  # what fails now is told
+    return standby.answered(lambda: view(request, *arguments, **named))  # further errors reach the client
 
 
 def who_answers(request: HttpRequest) -> dict[str, object]:

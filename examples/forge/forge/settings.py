@@ -17,7 +17,7 @@ BUILDING = COMMAND == "collectstatic"
 
 environment = Environment(os.environ)
 
-# --- Who answers ------------------------------------------------------------------------------------
+# --- Node identity ----------------------------------------------------------------------------------
 NODE_NAME = environment.optional("NODE_NAME", default=socket.gethostname())
 RELEASE_ID = environment.optional("RELEASE_ID", default="unreleased")
 OPERATOR_TOKEN = environment.optional("FORGE_OPERATOR_TOKEN")  # empty: nobody sees details of /readyz
@@ -48,8 +48,8 @@ else:
             environment.refuse("FORGE_TRUSTED_ORIGINS", origin, "write each address as https://name")
 
     sslmode = environment.chosen("DATABASE_SSLMODE", ("disable", "require", "verify-ca", "verify-full"))
-    # A stuck statement must give its thread back well before Gunicorn's timeout of 30 s. A migration
-    # may take longer; it still waits for locks only as long as everybody else.
+    # A stuck statement must free its thread well before Gunicorn's timeout of 30 s. A migration may take
+    # longer, but has the same lock timeout.
     statement_timeout_ms = 0 if COMMAND == "migrate" else 10_000
     DATABASES = {
         "default": {
@@ -68,8 +68,8 @@ else:
                 "application_name": f"forge {NODE_NAME}",
                 "sslmode": sslmode,
                 "connect_timeout": 2,  # seconds; libpq's smallest
-                # A primary that loses power says nothing. What was sent to it counts as lost after 3 s
-                # (tcp_user_timeout); a connection that only listens finds out after 3 + 1 s, because with
+                # A primary that loses power does not close its connections. Sent data times out after 3 s
+                # (tcp_user_timeout). A connection that only reads times out after 3 + 1 s, because with
                 # tcp_user_timeout the kernel does not count probes.
                 "tcp_user_timeout": 3_000,
                 "keepalives": 1,
@@ -86,14 +86,14 @@ else:
         DATABASES["default"]["OPTIONS"]["sslrootcert"] = environment.required(
             "DATABASE_SSLROOTCERT", "the file of the CA that signed PostgreSQL's certificate"
         )
-    # Read while the primary is away; forge/standby.py decides when.
+    # Serves reads while the primary is down; see forge/standby.py.
     if environment.optional("DATABASE_STANDBY_PORT"):
         standby_port = environment.number("DATABASE_STANDBY_PORT", "the port of PostgreSQL's standbys")
         DATABASES["standby"] = {**DATABASES["default"], "PORT": standby_port}
 DATABASE_ROUTERS = ["forge.standby.Router"]
 
 # --- Broker ------------------------------------------------------------------------------------------
-# All of them or none: without brokers, jobs are kept and wait until there are some.
+# Set all of these variables or none. Without brokers, jobs wait in the database.
 BROKER_URLS: list[str] = []
 BROKER_CA_FILE = ""
 if not BUILDING and environment.optional("BROKER_ADDRESSES"):
@@ -115,7 +115,7 @@ if not BUILDING and environment.optional("BROKER_ADDRESSES"):
     ]
 # Queues that have workers. The first is the one for jobs that name none.
 QUEUES = environment.optional("QUEUES", default="default").split(",")
-# What the scheduler (`manage.py beat`) needs; asked for when it starts.
+# Settings of the scheduler (`manage.py beat`), which checks them at startup.
 SCHEDULES_FILE = environment.optional("SCHEDULES_FILE")
 ETCD_ADDRESSES = [item for item in environment.optional("ETCD_ADDRESSES").split(",") if item]
 ETCD_USER = environment.optional("ETCD_USER")
@@ -124,7 +124,7 @@ ETCD_PREFIX = environment.optional("ETCD_PREFIX")
 ETCD_CA_FILE = environment.optional("ETCD_CA_FILE")
 
 # --- Volumes -----------------------------------------------------------------------------------------
-# File systems of repositories, as the cluster's description has them. Without any, repositories are records.
+# File systems for repositories, from the inventory. Without any, repositories exist only in the database.
 VOLUMES = read_volumes(environment)
 # Threads of one process of this pool: a volume that hangs must not hold all of them.
 POOL_THREADS = int(environment.optional("POOL_THREADS", default="4"))
@@ -207,7 +207,7 @@ STORAGES = {
 }
 
 # --- Security ---------------------------------------------------------------------------------------
-# HAProxy ends TLS and sets this header itself, whatever a client sent; nothing else reaches Gunicorn.
+# HAProxy terminates TLS and sets this header itself, whatever a client sent; nothing else reaches Gunicorn.
 SECURE_PROXY_SSL_HEADER = ("HTTP_X_FORWARDED_PROTO", "https")
 SECURE_SSL_REDIRECT = True
 SECURE_HSTS_SECONDS = 365 * 24 * 3600
@@ -219,7 +219,7 @@ CSRF_COOKIE_HTTPONLY = True
 X_FRAME_OPTIONS = "DENY"
 CSRF_FAILURE_VIEW = "forge.errors.csrf_failure"
 SILENCED_SYSTEM_CHECKS = [
-    # Whether all names below the site's domain are HTTPS-only is not for this application to promise.
+    # This application cannot guarantee that all subdomains are HTTPS-only.
     "security.W005",
     "security.W021",
 ]

@@ -1,7 +1,7 @@
-"""While PostgreSQL's primary is away, a standby answers whatever only reads.
+"""Serves reads from a standby while PostgreSQL's primary is down.
 
-A failover takes up to half a minute, and all that time the standbys have every row that was committed. What
-writes is refused: only a primary decides.
+A failover takes up to half a minute, during which the standbys have every committed row. Writes are refused,
+because they need a primary.
 """
 
 from collections.abc import Callable, Iterator
@@ -25,7 +25,7 @@ class Router:
         return _read.get()
 
     def db_for_write(self, model: object, **hints: object) -> str:
-        return DEFAULT_DB_ALIAS  # a row that a standby gave as well
+        return DEFAULT_DB_ALIAS  # also for a row that was read from a standby
 
     def allow_relation(self, *rows: object, **hints: object) -> bool:
         return True  # all of them are rows of the primary
@@ -49,10 +49,9 @@ def reading(alias: str = ALIAS) -> Iterator[None]:
 
 
 def was_lost(error: Exception) -> bool:
-    """Whether the connection that was read has ended, or never came about: the question may be asked again.
-    What is left of the connection is closed.
+    """Returns whether the read connection broke or never opened, which allows a retry. If so, closes it.
 
-    What the database itself refused (a statement that took too long) would only fail again.
+    An error from the database itself, such as a statement timeout, would only repeat.
     """
     used = connections[_read.get()]
     is_open = used.connection is not None and not getattr(used.connection, "closed", False)
@@ -63,7 +62,7 @@ def was_lost(error: Exception) -> bool:
 
 
 def answered(question: Callable[[], Answer]) -> Answer:
-    """What a question that only reads finds on the primary or, without one, on a standby.
+    """Runs a read-only query on the primary, or on a standby if the primary is down.
 
     Raises OperationalError when neither answers.
     """
@@ -74,7 +73,7 @@ def answered(question: Callable[[], Answer]) -> Answer:
             except (OperationalError, InterfaceError) as error:
                 if not was_lost(error) or not is_there():
                     raise
-        checks.database.ask()  # those that follow need not find out by themselves
+        checks.database.ask()  # so that later requests know about the failure
     elif not is_there():
         raise OperationalError("the primary does not answer, and there is no standby")
     with reading():

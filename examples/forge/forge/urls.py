@@ -36,7 +36,7 @@ urlpatterns = [
     path("api/ssh-keys/<int:key>", ssh_api.key),
     path("api/repositories", api.repositories),
     path("api/repositories/<str:owner>/<str:name>", api.repository, name="api-repository"),
-    # Whatever stands between the slashes is judged by access.parse alone.
+    # access.parse validates the captured path.
     re_path(r"^git/(.*)/info/refs\Z", transport.git_refs),
     re_path(r"^git/(.*)/(git-upload-pack|git-receive-pack)\Z", transport.git_pack),
     re_path(r"^hg/(.*?)/?\Z", transport.hg),

@@ -4,8 +4,8 @@ import sys
 from django.core.exceptions import ImproperlyConfigured
 from django.core.wsgi import get_wsgi_application
 
-# Gunicorn's own code for "a worker cannot start": with it the service stops at once and says so,
-# instead of starting workers over and over.
+# Gunicorn's exit code for a worker that cannot start. It makes the service fail at once instead of restarting
+# workers forever.
 GUNICORN_WORKER_BOOT_ERROR = 3
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "forge.settings")

@@ -1,5 +1,8 @@
-"""Has loaded the forge, and forks for each command of django-admin that it reads. To load it takes half a
-second, and tests give a hundred commands. Each is a process of its own, and may be killed."""
+"""Loads the forge once and forks for each django-admin command on standard input.
+
+Loading takes half a second, and the tests run a hundred commands. Each is a separate process that a test can
+kill.
+"""
 
 import importlib
 import json

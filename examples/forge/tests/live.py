@@ -1,4 +1,4 @@
-"""A forge as it runs: gunicorn with threads, volumes that are directories, real clients."""
+"""A running forge for tests: threaded Gunicorn, directories as volumes, and real clients."""
 
 import contextlib
 import json
@@ -22,7 +22,7 @@ START_SECONDS = 60
 
 
 def kill_with_children(pid):
-    """Also those in sessions of their own. Stopped first: none is added while we look."""
+    """Kills a process tree, across sessions. Stops each process first, so that it cannot fork."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
         os.kill(pid, signal.SIGSTOP)
         for children in Path(f"/proc/{pid}/task").glob("*/children"):
@@ -32,7 +32,7 @@ def kill_with_children(pid):
 
 
 class Forge:
-    """Servers, each a node of its own name, over one database and the same volumes."""
+    """Servers with different node names that share a database and volumes."""
 
     def __init__(self, names=("a", "b")):
         self._place = tempfile.TemporaryDirectory()
@@ -88,7 +88,7 @@ class Forge:
             return subprocess.CompletedProcess(words, code, output.read(), errors.read())
 
     def python(self, text, **more):
-        """In a process of its own, with the forge's models at hand."""
+        """Runs code in a separate process, with the forge's models imported."""
         return self.manage("shell", "--verbosity=0", "-c", text, **more).strip()
 
     def serve(self, node="app7", key="", **more):
@@ -111,10 +111,10 @@ class Forge:
                 return f"http://127.0.0.1:{port}"
             if process.poll() is not None or time.monotonic() > limit:
                 raise AssertionError((self.root / f"{key}.log").read_text())
-            time.sleep(0.1)  # between two looks at a condition
+            time.sleep(0.1)  # poll interval
 
     def kill(self, key):
-        """A server and all that it started at once, with no word to anybody: as when its node dies."""
+        """Kills a server and all its children without warning, as when its node dies."""
         process = self.servers.pop(key)
         kill_with_children(process.pid)
         process.wait()
@@ -148,9 +148,9 @@ class Forge:
         )
 
 
-@tag("real_programs")  # which take seconds: for `make test`
+@tag("real_programs")  # these take seconds, so they run in `make test`
 class Live(TestCase):
-    """One forge for all tests of a class; each has a directory of its own for clients."""
+    """The tests of a class share one forge. Each test has its own directory for clients."""
 
     @classmethod
     def setUpClass(cls):

@@ -1,4 +1,4 @@
-"""Of servers that tests start: a database in a file, since several processes share it, and real volumes."""
+"""Settings for servers that tests start: a database file that processes can share, and real volumes."""
 
 import os
 
@@ -8,16 +8,16 @@ DATABASES = {
     "default": {
         "ENGINE": "django.db.backends.sqlite3",
         "NAME": os.environ["FORGE_TEST_DATABASE"],
-        # Transactions one after the other, as rows that are locked make them in PostgreSQL.
+        # Serializes transactions, as row locks do in PostgreSQL.
         "OPTIONS": {"timeout": 30, "transaction_mode": "IMMEDIATE"},
     }
 }
 ALLOWED_HOSTS = ["127.0.0.1"]
-SECURE_SSL_REDIRECT = False  # no load balancer stands before them
+SECURE_SSL_REDIRECT = False  # there is no load balancer in front
 LOGGING["handlers"] = {"nowhere": {"class": "logging.StreamHandler"}}  # noqa: F405 - to the server's own file
 
 
-# What a server of a test does wrong, where no client could make it.
+# Injects server faults that no client could trigger.
 if os.environ.get("FORGE_TESTS_FAIL"):
     import django.core.signals
 

@@ -1,4 +1,4 @@
-"""The real settings with an environment of the tests' own, and SQLite in memory instead of PostgreSQL."""
+"""The real settings with a test environment, and in-memory SQLite instead of PostgreSQL."""
 
 import os
 
@@ -26,11 +26,11 @@ os.environ.update(
 from forge.settings import *  # noqa: F403 - the environment must be there before the settings read it
 
 POSTGRESQL = DATABASES["default"]  # noqa: F405 - from the star above; one test talks to it
-# Two databases, and not one with a copy: tests see by the rows which one was read.
+# Two independent databases, so that the rows show which one a test read.
 DATABASES = {
     name: {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"} for name in ("default", "standby")
 }
-# Refusals are what these tests provoke; their log lines would bury the result.
+# These tests cause many refusals, whose log lines would bury the result.
 LOGGING = {
     "version": 1,
     "disable_existing_loggers": False,

@@ -1,4 +1,4 @@
-"""Nodes that die in the middle: what was acknowledged is there, and locks of the proven dead go."""
+"""Node crashes: acknowledged pushes survive, and the locks of dead holders are removed."""
 
 import json
 import os
@@ -18,7 +18,7 @@ class CrashTest(Live):
     def test_a_push_that_cannot_be_recorded_is_not_acknowledged_and_is_settled_later(self):
         self.forge.make("unrecorded")
         tree = self.work("unrecorded")
-        # The recorder's last step fails, as when the database is gone for longer than anybody waits.
+        # The recorder's last step fails, as in a database outage that outlasts the timeout.
         url = self.forge.serve(key="bad", FORGE_TESTS_FAIL="record")
         refused = self.git("push", self.address("unrecorded", url=url), "main", cwd=tree, check=False)
         self.assertNotEqual(refused.returncode, 0, refused.stderr)
@@ -56,7 +56,7 @@ class CrashTest(Live):
                 elif not os.path.lexists(f"{inside}/.hg/store/lock"):
                     os.symlink("elsewhere:1", f"{inside}/.hg/store/lock")
                 push = [*words[:2], "origin", "main"] if kind == "git" else words[:2]
-                # What was cut off may have arrived: only a new commit makes a push of it.
+                # The interrupted push may have arrived, so a new commit is needed to push again.
                 self.commit(tree, "after")
                 self.run_client(*push, cwd=tree)
                 self.assertFalse(Path(inside, "packed-refs.lock").exists())
@@ -69,7 +69,7 @@ class CrashTest(Live):
         limit = time.monotonic() + 40
         while self.forge.python(f"print({condition})") != "True":
             self.assertLess(time.monotonic(), limit, condition)
-            time.sleep(0.1)  # between two looks at a condition
+            time.sleep(0.1)  # poll interval
 
     def test_a_lock_whose_holder_may_live_stays(self):
         self.forge.make("held")
@@ -85,7 +85,7 @@ class CrashTest(Live):
         self.commit(tree, "two")
         self.git("push", "origin", "main", cwd=tree, check=False)
         self.assertTrue(Path(inside, "packed-refs.lock").exists())
-        # It comes up again: that boot is over, and so is what it held.
+        # The host reboots, which proves that the holder from its earlier boot is dead.
         self.forge.python("NodeBoot.objects.create(node='app9', boot='cafe')")
         self.commit(tree, "three")
         self.git("push", "origin", "main", cwd=tree)
@@ -141,7 +141,7 @@ class VolumeTest(Live):
             limit = time.monotonic() + 30
             while b"degraded" not in self.get("/readyz?strict=1")[1]:
                 self.assertLess(time.monotonic(), limit)
-                time.sleep(0.1)  # between two looks at a condition
+                time.sleep(0.1)  # poll interval
             self.assertEqual(self.get("/readyz?strict=1")[0], 200)
             self.forge.make("elsewhere")  # on the volume that answers
             self.assertTrue(self.forge.directory("elsewhere").startswith(self.forge.volumes[0]["path"]))

@@ -1,4 +1,4 @@
-"""A push through `git receive-pack`, without a server: what is said before it is recorded."""
+"""Pushes through `git receive-pack` without a server, and checks the output before the push is recorded."""
 
 import os
 import subprocess

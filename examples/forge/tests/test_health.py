@@ -33,7 +33,7 @@ class Health(SimpleTestCase):
         return str(answer)
 
     def ready(self, query="", **headers):
-        # By an address that is in no list of hosts, and without TLS: as a load balancer asks.
+        # Like a load balancer's check: no TLS, and an address that is not in ALLOWED_HOSTS.
         return self.client.get(f"/readyz{query}", headers={"Host": "198.51.100.21", **headers})
 
     def test_live_asks_nothing(self):
@@ -127,7 +127,7 @@ class Health(SimpleTestCase):
         database = self.checks[1]
         answer = self.answers["database"] = threading.Event()
         self.addCleanup(answer.set)
-        self.ready()  # until the deadline: from now on it fails
+        self.ready()  # waits until the deadline, after which the check fails
         threading.Timer(health.DEADLINE_SECONDS / 4, answer.set).start()
         self.assertFalse(database.still_fails())
 
@@ -164,7 +164,7 @@ class RealChecksTest(TestCase):
 
 
 class SilentDatabaseTest(SimpleTestCase):
-    """A real client of PostgreSQL against a server that takes connections and never says a word."""
+    """A real PostgreSQL client against a server that accepts connections but never responds."""
 
     databases = {"default"}  # or Django refuses the connection itself
 
@@ -187,7 +187,7 @@ class SilentDatabaseTest(SimpleTestCase):
         self.assertEqual(self.client.get("/readyz").json(), {"status": "degraded"})
         self.assertFalse(probe_has_ended.is_set(), "readiness waited for it")
         self.assertTrue(probe_has_ended.wait(10), "the probe outlived its connect timeout")
-        # As another request does that waits for the database to come back.
+        # Simulates another request that waits for the database to recover.
         one_place = self.enterContext(mock.patch.object(checks.database, "_waiting", threading.Lock()))
         one_place.acquire()
         checks.database.ask(max_age_seconds=0)
@@ -198,4 +198,4 @@ class SilentDatabaseTest(SimpleTestCase):
         self.assertEqual((page.status_code, api.status_code), (503, 503))
         self.assertEqual((page["Retry-After"], page["X-Served-By"]), ("5", "app7"))
         self.assertIn("The database does not answer", api.json()["error"])
-        self.assertTrue(probe_has_ended.wait(10))  # it uses what this test takes away
+        self.assertTrue(probe_has_ended.wait(10))  # the probe uses objects that the cleanup removes

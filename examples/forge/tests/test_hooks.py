@@ -1,4 +1,4 @@
-"""Git's hooks as programs, where the process that serves the push is played."""
+"""Runs the hooks as programs, against a fake of the process that serves the push."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from unittest import TestCase
 
 from forge.repositories import commands
 
-# Starts what stands for Git, and takes in the hook when that dies, as a service manager does. Tells of both.
+# Starts a fake Git and adopts its hook when it dies, like a service manager. Prints both events.
 MANAGER = """
 import ctypes, os, sys
 PR_SET_CHILD_SUBREAPER = 36
@@ -26,7 +26,7 @@ os.wait()
 print("unharmed")
 """
 
-# A commit under the hook, and what was in the journal each time that it was brought to stable storage.
+# Commits with the hook installed, and prints the journal's content at each fsync.
 COMMIT = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
@@ -51,7 +51,7 @@ with open(f"{sys.argv[2]}/one", "w") as file:
 with repository.wlock():
     repository[None].add([b"one"])
     repository.commit(b"first")
-assert len(kept) == len(set(kept)), "a journal was brought there twice"
+assert len(kept) == len(set(kept)), "a journal was synced twice"
 print(b"".join(kept).decode())
 """
 

@@ -1,4 +1,4 @@
-"""What strangers send. Each line of the tables is refused, by words for people, and leaves nothing behind."""
+"""Hostile input. Each table entry must be refused with a readable message and leave nothing behind."""
 
 import http.client
 from pathlib import Path
@@ -189,7 +189,7 @@ class NamesTest(SimpleTestCase):
 
 class HttpTest(Live):
     def raw(self, path, method="GET", body=None, **headers):
-        """As it stands: no client of ours tidies the path up."""
+        """Sends a request without normalizing its path."""
         connection = http.client.HTTPConnection(self.url.removeprefix("http://"), timeout=60)
         try:
             connection.putrequest(method, path, skip_host=False)
@@ -204,7 +204,7 @@ class HttpTest(Live):
             connection.close()
 
     def files(self):
-        """Of the volumes, less what Mercurial notes for itself when it reads."""
+        """Returns the files on the volumes, except the caches that Mercurial writes when it reads."""
         paths = (str(path) for path in Path(self.forge.root, "volumes").rglob("*"))
         return sorted(path for path in paths if "/.hg/cache" not in path)
 
@@ -250,5 +250,5 @@ class HttpTest(Live):
             with self.subTest(name=name):
                 _, answer = self.raw(path, "POST", body, **{**sent, **more})
                 self.assertNotIn(b"ok refs/heads", answer)
-        self.git("push", "origin", "main", cwd=self.work("bodies"))  # none of it is in the way
+        self.git("push", "origin", "main", cwd=self.work("bodies"))  # nothing above blocks a push
         self.assertEqual(self.forge.python("print(Push.objects.filter(finished=None).count())"), "0")

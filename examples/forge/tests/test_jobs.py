@@ -46,7 +46,7 @@ class OutboxTest(TestCase):
             job = outbox.request("forge.lab_work", "one")
         self.assertEqual(job.state, "waiting")
         with sent() as send:
-            self.assertEqual(outbox.flush(), 0)  # its maker may be about to send it
+            self.assertEqual(outbox.flush(), 0)  # its creator may be about to send it
             Job.objects.update(made=timezone.now() - datetime.timedelta(seconds=6))
             self.assertEqual((outbox.flush(), outbox.flush()), (1, 0))
             self.assertEqual(send.call_count, 1)
@@ -80,7 +80,7 @@ class OutboxTest(TestCase):
 
 @override_settings(BROKER_URLS=["amqps://nobody"])
 class PublisherTest(SimpleTestCase):
-    """The caller's wait is bounded, whatever the thread meets."""
+    """The caller's wait is limited, even if the broker thread hangs."""
 
     def setUp(self):
         self.publisher = broker.Publisher()
@@ -301,7 +301,7 @@ class ScheduleTest(SimpleTestCase):
         for text, words in [
             ("60 * * * *", "'60' is not within 0 to 59"),
             ("5-1 * * * *", "'5-1' is not within"),
-            ("*/0 * * * *", "no number, range or step"),
+            ("*/0 * * * *", "not a number, range or step"),
             ("0 0 30 2 *", "no day fits"),
         ]:
             raw = {"name": "nightly", "task": "t", "queue": "q", "missed": "skip", "cron": text}
@@ -367,7 +367,7 @@ class BeatTest(TestCase):
 
 
 class FakeEtcd:
-    """One key under leases, as etcd answers them; the real one is in the scenario `celery`."""
+    """A fake etcd with one leased key. The scenario `celery` tests the real one."""
 
     def __init__(self):
         self.revision, self.holder, self.leases = 10, None, 0

@@ -1,4 +1,4 @@
-"""What a scheduler reports of its lease, as `bulkhead status` shows it, and which etcd member it asks."""
+"""The scheduler's lease status, as `bulkhead status` shows it, and its choice of etcd member."""
 
 import io
 import json
@@ -33,7 +33,7 @@ class LeaseSays(TestCase):
         }[path]
 
     def look(self):
-        """One round of its thread."""
+        """Runs one iteration of the lease thread."""
         rounds = mock.patch.object(self.lease._stopping, "is_set", side_effect=[False, True])
         with rounds, mock.patch.object(etcd, "RENEW_SECONDS", 0):
             self.lease.run()
@@ -56,7 +56,7 @@ class LeaseSays(TestCase):
 
 class MembersAreAsked(TestCase):
     def call(self, **answers):
-        """Asks with these members, each of which answers everything with (status, body)."""
+        """Calls etcd with these members, each of which always returns its (status, body)."""
 
         def connect(address, **_):
             status, body = answers[address]

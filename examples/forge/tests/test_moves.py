@@ -83,7 +83,7 @@ class MovesTest(Live):
             with self.subTest(step=step):
                 self.move_and_die("fragile", step, target)
                 self.assertEqual(self.volume_of("fragile"), source)
-                # The dead mover's freeze counts for nothing: the one copy takes pushes at once.
+                # The dead mover's freeze is ignored, so the source accepts pushes at once.
                 self.commit(tree, f"after{number}")
                 self.git("push", "origin", "main", cwd=tree)
         self.move("fragile", to=target)
@@ -249,7 +249,7 @@ class MovesTest(Live):
                 self.assertEqual(len(branches), 51)
 
     def test_names_that_users_give_are_part_of_a_copy(self):
-        """Git and Mercurial name files of their own like these, elsewhere."""
+        """These names resemble the temporary files that Git and Mercurial keep in other directories."""
         self.forge.make("named")
         tree = self.work("named")
         self.git("push", "origin", "main:incoming-work", cwd=tree)

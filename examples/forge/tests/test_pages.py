@@ -62,13 +62,13 @@ class RepositoryPagesTest(Pages):
             "/new/", {"name": "project", "kind": "hg", "description": "words"}, follow=True
         )
         self.assertEqual(made.request["PATH_INFO"], "/repositories/alice/project/")
-        self.assertContains(made, "alice/project is there.")
+        self.assertContains(made, "alice/project was created.")
         self.client.post("/sign-out/")
         self.assertEqual(self.client.get("/new/").status_code, 302)
 
     def test_a_wrong_password_and_a_foreign_next_are_refused(self):
         page = self.client.post("/sign-in/", {"username": "alice", "password": "wrong"})
-        self.assertContains(page, "do not belong together")
+        self.assertContains(page, "name or password is wrong")
         data = {"username": "alice", "password": "long words for alice", "next": "https://elsewhere.example/"}
         self.assertEqual(self.client.post("/sign-in/", data)["Location"], "/")
 
@@ -214,8 +214,8 @@ class ApiTest(Pages):
             (b"\xff", "not JSON"),
             ("[" * 100_000, "not JSON"),
             ('{"name": "\\ud800", "kind": "git"}', "not JSON in UTF-8"),
-            ([], "must be an object of texts"),
-            ({"name": 1}, "must be an object of texts"),
+            ([], "must be an object of strings"),
+            ({"name": 1}, "must be an object of strings"),
             ({"name": "x", "kind": "git", "owner": "bob"}, "Unknown: owner."),
             ({"name": "x\u0000", "kind": "git"}, "Null characters"),
             ({"name": "project", "kind": "git"}, "alice already has a repository named project."),
@@ -248,7 +248,7 @@ class ApiTest(Pages):
 
 
 class CommandsTest(Pages):
-    databases = {"default", "standby"}  # Django looks whether the migrations of each fit
+    databases = {"default", "standby"}  # Django checks the migrations of each
 
     def run_command(self, *arguments, stdin="", **environment):
         out = io.StringIO()

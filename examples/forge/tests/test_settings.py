@@ -20,7 +20,7 @@ NEEDED = {
 
 
 def run(*arguments, **environment):
-    """A process of its own: settings are read once per process, and only from the environment given here."""
+    """Runs Python in a new process with only this environment, because settings are read once."""
     return subprocess.run(
         [sys.executable, *arguments],
         cwd=SOURCE,

@@ -1,4 +1,4 @@
-"""Keys as people paste them, and what sshd and its sessions are answered."""
+"""Parsing of pasted keys, and the service's responses to sshd and its sessions."""
 
 import base64
 import json
@@ -34,7 +34,7 @@ def line(algorithm, *parts, comment="alice@laptop", extra=b"", inside=None):
 
 
 def number(value):
-    """As ssh writes a positive one."""
+    """Encodes a positive integer in SSH's wire format."""
     return value.to_bytes(value.bit_length() // 8 + 1, "big")
 
 
@@ -42,7 +42,7 @@ ED25519 = line("ssh-ed25519", b"k" * 32)
 OTHER = line("ssh-ed25519", b"o" * 32)
 RSA = line("ssh-rsa", number(65537), number(1 << 2047 | 1))
 P256 = line("ecdsa-sha2-nistp256", "nistp256", b"\x04" + b"p" * 63 + b"\x00")
-# Made by ssh-keygen, whose fingerprint for it this is.
+# A key and its fingerprint, both from ssh-keygen.
 REAL = (
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHaAoRMzQnUMDw99TSF0tuQD8ie/+kLS9g4tsI1qPRSs made@here",
     "SHA256:kXpBMdHY4YFV+TAvGOwq29bSKYM0P/QaLMD6Itjg3Eg",
@@ -90,7 +90,7 @@ class KeysTest(TestCase):
             (f"ssh-ed25519 {cut}", "damaged"),
             ("ssh-ed25519 AAAA*AAA", "not base64"),
             ("ssh-ed25519 " + ED25519.split()[1] + "=", "not base64"),
-            # The same bytes in another spelling: bits that nothing reads are set.
+            # Another encoding of the same bytes, with unused bits set.
             (P256.replace("A=", "B="), "not base64"),
             (line("ssh-ed25519", b"k" * 32, inside="ssh-rsa"), "says inside"),
             (line("ssh-ed25519", b"k" * 31), "damaged"),
@@ -136,7 +136,7 @@ class KeyPagesTest(Pages):
         self.client.force_login(bob)
         again = self.client.post("/account/ssh-keys/", {"key": ED25519 + " other comment"})
         self.assertEqual(again.status_code, 400)
-        # Whose it is stays unsaid.
+        # The error does not name the owner.
         self.assertEqual(again.context["form"].errors["key"], [TAKEN])
         self.assertEqual(self.client.post(f"/account/ssh-keys/{key.pk}/remove").status_code, 404)
         self.assertTrue(SshKey.objects.exists())
@@ -359,7 +359,7 @@ HOSTILE = [
 
 
 class Listening(TransactionTestCase):
-    """The service on a real socket, asked as the programs of a node ask it."""
+    """The service on a real socket, called as a node's programs call it."""
 
     def setUp(self):
         self.alice = Account.objects.create_user("alice")
@@ -376,7 +376,7 @@ class Listening(TransactionTestCase):
         self.current, self.stopping = threading.Event(), threading.Event()
         self.current.set()
         self.allowed = {os.getuid(): set(service.QUESTIONS)}
-        # SQLite in memory is the test's own connection: questions are answered in its thread's place.
+        # Do not close the test's connection to in-memory SQLite while handling requests.
         self.patch("forge.ssh.service.close_old_connections")
 
     def patch(self, name, **more):
@@ -404,7 +404,7 @@ class Listening(TransactionTestCase):
         return json.loads(self.dial(json.dumps(question).encode() + b"\n"))
 
     def answers(self, **given):
-        """What the questions lead to is the test's; how they come is what is tried."""
+        """Replaces the request handlers, so that only the transport is tested."""
         self.patch_questions = mock.patch.dict(service.QUESTIONS, given)
         self.patch_questions.start()
         self.addCleanup(self.patch_questions.stop)
@@ -465,7 +465,7 @@ class ServiceTest(Listening):
         self.stopping.set()
         first.join(10)
         self.assertFalse(first.is_alive())
-        # Nobody answers now, and who asks waits.
+        # No instance accepts connections now, so the caller waits.
         waiting = []
         asker = threading.Thread(target=lambda: waiting.append(self.ask(ask="key")))
         asker.start()

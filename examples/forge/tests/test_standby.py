@@ -25,7 +25,7 @@ class StandbyTest(TestCase):
             Repository(owner=alice, name=name, kind="git").save(using=alias)
 
     def primary_is_away(self):
-        """As its check tells it, once it knows."""
+        """Makes the health check report the primary as down."""
         self.enterContext(mock.patch.object(checks.database, "still_fails", return_value=True))
 
     def test_the_primary_is_read_while_it_answers(self):
@@ -65,7 +65,7 @@ class StandbyTest(TestCase):
             self.client.get(f"{path}/info/refs?service=git-upload-pack"),
             self.client.post(f"{path}/git-upload-pack", b"0000", content_type=wants),
         ):
-            self.assertContains(response, "no storage", status_code=503)  # as these tests give it none
+            self.assertContains(response, "no storage", status_code=503)  # these tests configure no volume
         heads = self.client.get(f"/hg/alice/{ON_STANDBY}?cmd=heads")
         self.assertContains(heads, "is a Git repository", status_code=404)
 

@@ -43,7 +43,7 @@ class GitTest(Live):
         other = self.home / "other"
         self.git("clone", "--quiet", self.address("large"), other)
         self.assertEqual((other / "big.txt").read_bytes(), (tree / "big.txt").read_bytes())
-        # Many references that the client has make a request that it packs.
+        # With many references, the client compresses its request.
         for number in range(60):
             self.git("branch", f"b{number}", cwd=tree)
         self.git("push", "--quiet", "origin", "--all", cwd=tree)
@@ -154,6 +154,6 @@ class SignInTest(Live):
         wrong = {"Authorization": "Basic bWFsbG9yeTp3cm9uZw=="}  # mallory:wrong
         codes = [self.get(path, **wrong, **{"X-Forwarded-For": "192.0.2.7"})[0] for _ in range(12)]
         self.assertEqual(codes, [401] * 10 + [429] * 2)
-        # Others are not locked out by it, from elsewhere and by another name.
+        # Another account from another address is not locked out.
         self.git("ls-remote", self.address("slow"))
         self.assertEqual(self.get(path, **{"Authorization": "Basic !"})[0], 401)

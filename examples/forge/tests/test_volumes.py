@@ -1,4 +1,4 @@
-"""A volume that hangs, and what may not pass before a push is recorded: without a repository."""
+"""Hanging volumes, and holding back output until a push is recorded. Needs no repository."""
 
 import gzip
 import os
@@ -35,7 +35,7 @@ class PlacesTest(SimpleTestCase):
         self.assertLess(len(held), 6)
         for place in held:
             place.leave()
-            place.leave()  # whoever comes second gives nothing back
+            place.leave()  # a second call releases nothing
         self.assertEqual([volumes.get(name).holders for name in ("a", "b")], [0, 0])
 
     @override_settings(POOL_THREADS=2)

@@ -1,4 +1,4 @@
-"""Sign-in of programs: Basic with a token or a password, or Bearer with a token. Guessing is slowed down."""
+"""Authenticates clients: Basic with a token or password, or Bearer with a token. Failures are throttled."""
 
 import base64
 import binascii
@@ -15,24 +15,24 @@ from django.http import HttpRequest
 from forge.accounts.models import PREFIX, Account, ApiToken
 from forge.middleware import client_address
 
-# For one client address and for one account, in each process.
+# Per client address and per account, in each process.
 MOST_FAILURES = 10
 WINDOW_SECONDS = 60.0
-# A push of Mercurial signs in a dozen times: scrypt once is enough.
+# A Mercurial push authenticates a dozen times. The cache avoids running scrypt for each.
 REMEMBER_SECONDS = 120.0
 MOST_REMEMBERED = 1000
 
 
 class WrongError(Exception):
-    """There were credentials, and they are no good."""
+    """The credentials are invalid."""
 
 
 class TooManyError(Exception):
-    """Too many wrong ones came from there, or for that account."""
+    """There were too many failures from this address or for this account."""
 
 
 class Failures:
-    """Who failed when, of late."""
+    """Times of recent failures, per address or account."""
 
     def __init__(self) -> None:
         self._times: OrderedDict[str, deque[float]] = OrderedDict()
@@ -57,14 +57,14 @@ class Failures:
 
 
 class Remembered:
-    """Passwords that were right a moment ago, by a digest under a key that only this process has."""
+    """A cache of recently verified passwords, stored as HMACs with a per-process key."""
 
     def __init__(self) -> None:
         self._key = secrets.token_bytes(32)
         self._until: OrderedDict[bytes, float] = OrderedDict()
 
     def _digest(self, account: Account, password: str) -> bytes:
-        # The stored hash is part of it: a changed password ends what is remembered.
+        # Includes the stored hash, so that a password change invalidates the entry.
         text = f"{account.pk}\0{account.password}\0{password}".encode()
         return hmac.digest(self._key, text, hashlib.sha256)
 
@@ -125,7 +125,7 @@ def _account(name: str, secret: str) -> Account | None:
     if account is None:
         global _nobody
         _nobody = _nobody or make_password("a password for nobody")
-        check_password(secret, _nobody)  # so that the time it takes does not tell who has an account
+        check_password(secret, _nobody)  # so that timing does not reveal which accounts exist
         return None
     if remembered.knows(account, secret):
         return account

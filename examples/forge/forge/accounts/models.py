@@ -5,8 +5,8 @@ from django.contrib.auth.models import AbstractUser
 from django.core.validators import RegexValidator
 from django.db import models
 
-# Names of accounts and repositories become parts of addresses, and later of directories and SSH commands:
-# no capitals (two names must not differ by them alone), no dots at an end, nothing that needs quoting.
+# Account and repository names appear in URLs, and later in directories and SSH commands. So they have no
+# capitals (names must not differ only in case), no leading or trailing dot, and nothing that needs quoting.
 NAME_PATTERN = r"^[a-z0-9]+(?:[._-][a-z0-9]+)*\Z"
 NAME_RULE = "Use small letters and digits, with single dots, dashes or underscores between them."
 
@@ -27,8 +27,10 @@ class Account(AbstractUser):
 
 
 class ApiToken(models.Model):
-    """The one API token of an account. Only its digest is kept: the token is random and long, so a plain
-    SHA-256 cannot be guessed back, and looking it up stays one index access."""
+    """An account's only API token, stored as a digest.
+
+    The token is long and random, so plain SHA-256 is safe, and a lookup takes one index access.
+    """
 
     account = models.OneToOneField(Account, on_delete=models.CASCADE, related_name="api_token")
     digest = models.CharField(max_length=64, unique=True)
@@ -36,7 +38,7 @@ class ApiToken(models.Model):
 
     @classmethod
     def renew(cls, account: Account) -> str:
-        """Make a new token, which ends the old one. It is returned here and can never be read again."""
+        """Replaces the account's token and returns the new one. It cannot be read again later."""
         token = PREFIX + secrets.token_urlsafe(32)
         cls.objects.update_or_create(account=account, defaults={"digest": _digest(token)})
         return token

@@ -16,7 +16,7 @@ log = logging.getLogger("forge.accounts")
 
 class SignInForm(AuthenticationForm):
     error_messages = {
-        "invalid_login": "This name and password do not belong together. Both care about capitals.",
+        "invalid_login": "The name or password is wrong. Both are case-sensitive.",
         "inactive": "This account is closed.",
     }
 
@@ -35,7 +35,7 @@ class SignIn(LoginView):
 @never_cache
 @require_http_methods(["GET", "POST"])
 def account(request: HttpRequest) -> HttpResponse:
-    """POST makes a new API token and shows it in its own answer: no later page could, it is kept nowhere."""
+    """POST creates an API token and shows it in the response, because the token is not stored."""
     new_token = None
     if request.method == "POST":
         new_token = ApiToken.renew(request.user)

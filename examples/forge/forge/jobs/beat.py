@@ -1,8 +1,8 @@
-"""What the one scheduler of the cluster does when it is time: rows, under a check of its lease's token.
+"""Writes the scheduled runs that are due, fenced by the scheduler's lease token.
 
-A broker cannot refuse the message of a scheduler that was stopped and wakes up too late; the database can
-refuse its row. `Fence` holds the highest token that was shown, and (entry, due) is unique in `Run`: who
-comes with a lower token, or a second time, writes nothing, and without a row there is no message.
+A paused scheduler may resume after it lost its lease. A broker cannot reject its message, but the database
+can reject its row. `Fence` holds the highest token seen, and (entry, due) is unique in `Run`. A lower token
+or a second attempt writes no row, and so sends no message.
 """
 
 import datetime
@@ -17,7 +17,7 @@ from forge.jobs import outbox
 from forge.jobs.models import Fence, Job, Run
 from forge.jobs.schedule import Entry
 
-# A run that is this late was not missed: its scheduler died, and another one took over.
+# A run may be this late without counting as missed, which allows for a scheduler failover.
 LATE = datetime.timedelta(seconds=30)
 
 log = logging.getLogger("forge.beat")
@@ -28,11 +28,11 @@ class Fenced(Exception):
 
 
 def act(entries: Iterable[Entry], token: int, holder: str) -> list[Job]:
-    """Writes what is due. One clock for the cluster: the database's."""
+    """Writes the due runs and returns their jobs. All nodes use the database's clock."""
     with transaction.atomic():
         if connection.vendor == "postgresql":
             with connection.cursor() as cursor:
-                # A scheduler that is stopped right here holds the fence's row: its session ends before long.
+                # A scheduler that is paused here would keep the fence row locked.
                 cursor.execute("SET LOCAL idle_in_transaction_session_timeout = '4s'")
         now = fence(token, holder)
         last = dict(Run.objects.values_list("entry").annotate(last=Max("due")))
@@ -55,7 +55,7 @@ def act(entries: Iterable[Entry], token: int, holder: str) -> list[Job]:
 
 
 def fence(token: int, holder: str) -> datetime.datetime:
-    """Shows the token, and holds the row until the transaction ends: schedulers come one after the other."""
+    """Checks the token and returns the time. The row stays locked until commit, to serialize schedulers."""
     Fence.objects.get_or_create(pk=1)
     if not Fence.objects.filter(pk=1, token__lte=token).update(token=token, holder=holder):
         higher = Fence.objects.get(pk=1)

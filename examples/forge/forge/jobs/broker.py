@@ -1,8 +1,7 @@
-"""Sends the messages of jobs, and costs the caller a bounded time whatever the broker does.
+"""Publishes job messages, with a limit on how long the caller waits.
 
-One thread per process talks to the broker. Who wants a message sent waits for it for WAIT_SECONDS at most;
-while the broker is known not to take messages (gone, frozen, or blocking publishers for want of memory),
-nobody waits.
+One thread per process talks to the broker, and callers wait for it up to WAIT_SECONDS. They do not wait while
+the broker is known to be unavailable: down, frozen, or blocking publishers because memory is low.
 """
 
 import logging
@@ -56,8 +55,10 @@ class Publisher:
             raise BrokerUnavailable(said) from error
 
     def _send(self, *message: object) -> None:
-        """In the thread. A connection that was kept may have ended long ago (a broker or a load balancer was
-        restarted), and says so only now: that is no reason to leave the message for later."""
+        """Publishes in the broker thread, and retries once if a reused connection fails.
+
+        A restart of a broker or load balancer may have closed that connection unnoticed.
+        """
         was_kept = self._connection is not None
         try:
             self._publish(*message)
@@ -67,7 +68,7 @@ class Publisher:
             self._publish(*message)
 
     def _publish(self, task: str, task_id: str, queue: str, arguments: dict) -> None:
-        """One connection, kept while it works, and none after a failure."""
+        """Publishes one message. Reuses the connection until it fails."""
         try:
             if self._connection is None:
                 self._connection = short_connection()
@@ -85,7 +86,7 @@ class Publisher:
         except Exception:
             connection, self._connection = self._connection, None
             if connection is not None:
-                # Not close(): that would say goodbye to a broker that may not listen.
+                # close() would wait for a broker that may not respond.
                 connection.collect(socket_timeout=0.1)
             raise
 

@@ -1,5 +1,4 @@
-"""A lease in etcd, through its JSON gateway: held by one process at a time, with a token that only ever
-grows."""
+"""A lease in etcd, through its JSON gateway. It has one holder at a time and an increasing token."""
 
 import base64
 import http.client
@@ -12,17 +11,17 @@ from collections.abc import Sequence
 
 log = logging.getLogger("forge.beat")
 
-# The host of a holder dies: the lease ends TTL_SECONDS after its last renewal, and the others ask every
-# RENEW_SECONDS. An election of etcd in the same moment adds a few seconds; all of it is below 15.
+# If the holder's host dies, the lease expires TTL_SECONDS after its last renewal. The others poll every
+# RENEW_SECONDS. A simultaneous etcd election adds a few seconds; the total stays below 15 s.
 TTL_SECONDS = 6
 RENEW_SECONDS = 1.0
 ANSWER_SECONDS = 1.0
-# etcd's code for a token of authentication that has expired.
+# etcd's code for an expired authentication token.
 UNAUTHENTICATED = 16
 
 
 class EtcdError(Exception):
-    """What was said, in one line."""
+    """A request to etcd failed. The message is one line."""
 
 
 def encode(text: str) -> str:
@@ -30,7 +29,7 @@ def encode(text: str) -> str:
 
 
 class Etcd:
-    """The member that answered last; when it does not, the next one."""
+    """An etcd client that uses one member until it fails, then the next."""
 
     def __init__(self, addresses: Sequence[str], user: str, password: str, ca_file: str) -> None:
         self._addresses = list(addresses)
@@ -82,11 +81,10 @@ class Etcd:
 
 
 class Lease:
-    """Tries to hold one key for as long as the process lives, in a thread of its own.
+    """Tries to hold one key for the life of the process, in a separate thread.
 
-    The key's revision at its creation is the token: every later holder's is higher. What is done under the
-    lease still has to check the token where it is done, since a process may be stopped between any two
-    instructions.
+    The token is the key's creation revision, so each later holder has a higher one. Writes under the lease
+    must still check the token at their destination, because a process can be paused at any point.
     """
 
     def __init__(self, etcd: Etcd, key: str, holder: str) -> None:
@@ -101,7 +99,7 @@ class Lease:
         self.answered = False
 
     def token(self) -> int | None:
-        """The token, if the lease is surely still ours."""
+        """Returns the token if this process certainly still holds the lease."""
         return self._token if self._token and time.monotonic() < self._until else None
 
     def run(self) -> None:
@@ -120,14 +118,14 @@ class Lease:
             self._stopping.wait(RENEW_SECONDS)
 
     def stop(self) -> None:
-        """Gives the lease up, so that nobody has to wait for its end."""
+        """Revokes the lease, so that the others need not wait for it to expire."""
         self._stopping.set()
         lease, self._token = self._lease, 0
         if lease:
             try:
                 self._etcd.call("lease/revoke", ID=lease)
             except EtcdError as error:
-                log.warning("the lease could not be given up and ends by itself: %s", error)
+                log.warning("the lease could not be revoked and will expire: %s", error)
 
     def _renew(self) -> None:
         asked = time.monotonic()
@@ -139,12 +137,12 @@ class Lease:
 
     def _holds(self, asked: float) -> None:
         self._until = asked + TTL_SECONDS
-        # Also after a renewal: the one before it may have said that etcd does not answer.
+        # Also set after a renewal, to replace the error of an earlier one.
         self.said = f"holds the lease with token {self._token}"
 
     def _acquire(self) -> None:
         self._token = 0
-        # Asked before a lease is made, so that those who wait leave no leases behind.
+        # Check before requesting a lease, so that standbys leave no unused leases.
         found = self._etcd.call("kv/range", key=encode(self._key)).get("kvs", [])
         if found:
             self.said = f"standby: {base64.b64decode(found[0]['value']).decode()} holds the lease"

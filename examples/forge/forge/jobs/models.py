@@ -4,16 +4,15 @@ import uuid
 from django.db import models
 from django.utils import timezone
 
-# A job whose message was confirmed, and that did not end within this time, is sent again: whatever became
-# of the message, the job is not lost. A second delivery costs nothing, because a job is finished once.
+# A job is sent again if it has not finished this long after its message was confirmed, so a lost message does
+# not lose the job. A second delivery is harmless, because a job finishes only once.
 SEND_AGAIN_AFTER = datetime.timedelta(hours=1)
 
 
 class Job(models.Model):
-    """A piece of background work: made in the transaction that wants it, sent to a queue afterwards,
-    finished once.
+    """A background job: created in the caller's transaction, queued after the commit, finished once.
 
-    The row is the outbox as well: a job without `sent` has no message yet, and somebody will send one.
+    The table is also the outbox: a job without `sent` still needs a message.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)  # the message's task id, too
@@ -57,7 +56,7 @@ class Job(models.Model):
 
     @classmethod
     def unsent(cls) -> "models.QuerySet[Job]":
-        """Jobs that need a message: those without one, and those whose message led to nothing."""
+        """Returns the unfinished jobs that were never sent, or were sent too long ago."""
         return cls.objects.filter(finished=None).filter(
             models.Q(sent=None) | models.Q(sent__lt=timezone.now() - SEND_AGAIN_AFTER)
         )

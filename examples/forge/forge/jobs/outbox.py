@@ -1,8 +1,8 @@
-"""Jobs on their way to the queues. The row is the promise; the message is only how it is kept.
+"""The transactional outbox. A job's row guarantees that it runs; the message only triggers it.
 
-`request` writes the row in the caller's transaction and sends the message after the commit. If the broker
-takes none, or the process dies between the two, the row is still there without `sent`, and `flush`, which
-runs on every worker node (`manage.py beat`), sends it later.
+`request` writes the row in the caller's transaction and sends the message after the commit. If the broker is
+unavailable or the process dies in between, the row remains without `sent`. `flush` sends it later; it runs on
+every worker node (`manage.py beat`).
 """
 
 import datetime
@@ -16,14 +16,14 @@ from django.utils import timezone
 from forge.jobs.broker import BrokerUnavailable, publisher
 from forge.jobs.models import Job
 
-# Whoever made the job sends it first; the flush leaves it that time.
+# The flush skips newer jobs, so that the process that created them can send them first.
 LEAVE_SECONDS = 5
 
 log = logging.getLogger("forge.jobs")
 
 
 def request(task: str, key: str, queue: str = "", **arguments: object) -> Job:
-    """The job of this key, made if it is new. Call it in the transaction of what the job is about."""
+    """Returns the job with this key, creating it if needed. Call it in the transaction that needs it."""
     job, is_new = Job.objects.get_or_create(
         key=key,
         defaults={
@@ -39,8 +39,7 @@ def request(task: str, key: str, queue: str = "", **arguments: object) -> Job:
 
 
 def send(job: Job) -> bool:
-    """True when a broker has confirmed the message. Takes a bounded time, and raises nothing for a broker's
-    fault."""
+    """Returns whether a broker confirmed the message. Has a timeout, and never raises a broker error."""
     try:
         publisher.send(job.task, str(job.pk), job.queue, {"job": str(job.pk), **job.arguments})
     except BrokerUnavailable as error:
@@ -51,8 +50,10 @@ def send(job: Job) -> bool:
 
 
 def flush() -> int:
-    """Sends what waits, oldest first, until it is done or the broker takes no more. Any number of nodes may
-    do so at once: each leaves alone the rows that another has in its hands."""
+    """Sends waiting jobs, oldest first, until none is left or the broker fails. Returns their number.
+
+    Several nodes can flush at once, because each skips locked rows.
+    """
     count = 0
     made_before = timezone.now() - datetime.timedelta(seconds=LEAVE_SECONDS)
     while True:

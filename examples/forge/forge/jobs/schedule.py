@@ -1,4 +1,4 @@
-"""When an entry of the schedule is due. Pure: the same answer on every node, from the clock alone, in UTC."""
+"""Computes when a schedule entry is due. Depends only on the time in UTC, so all nodes agree."""
 
 import datetime
 import json
@@ -13,7 +13,7 @@ LONGEST_DAYS = 8 * 366
 
 
 class ScheduleError(ValueError):
-    """One line that names the entry, the value and the mend."""
+    """One line that names the entry, the value and the fix."""
 
 
 @dataclass(frozen=True)
@@ -46,13 +46,13 @@ def entry(raw: dict) -> Entry:
 
 
 def every(seconds: int) -> Callable[[datetime.datetime], datetime.datetime]:
-    """Due at multiples of the period since 1970, so that nobody has to remember when it began."""
+    """Due at multiples of the period since 1970, so that no start time has to be stored."""
     period = datetime.timedelta(seconds=seconds)
     return lambda now: now - (now - EPOCH) % period
 
 
 def cron(text: str) -> Callable[[datetime.datetime], datetime.datetime]:
-    """Five fields as in cron(5): lists, ranges and steps of numbers; both days given means either."""
+    """Parses five cron(5) fields: numbers, lists, ranges, steps. With both day fields, either may match."""
     fields = text.split()
     minutes, hours = numbers(fields[0], 0, 59), numbers(fields[1], 0, 23)
     days, months = numbers(fields[2], 1, 31), numbers(fields[3], 1, 12)
@@ -79,9 +79,8 @@ def cron(text: str) -> Callable[[datetime.datetime], datetime.datetime]:
                     return max(each for each in due if each <= now)
         raise ValueError("no day fits")
 
-    last_due(
-        datetime.datetime.now(datetime.UTC)
-    )  # a date that never comes, 30 February, is told at the start
+    # Rejects an impossible date, such as 30 February, at startup.
+    last_due(datetime.datetime.now(datetime.UTC))
     return last_due
 
 
@@ -95,7 +94,7 @@ def numbers(field: str, least: int, most: int) -> set[int]:
             or not (last or first).isdigit()
             or (step and not (step.isdigit() and int(step)))
         ):
-            raise ValueError(f"{part!r} is no number, range or step")
+            raise ValueError(f"{part!r} is not a number, range or step")
         end = int(last or (most if step else first))
         if not least <= int(first) <= end <= most:
             raise ValueError(f"{part!r} is not within {least} to {most}")

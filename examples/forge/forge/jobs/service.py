@@ -1,11 +1,11 @@
-"""What a service tells systemd about itself (sd_notify)."""
+"""Reports a service's state to systemd (sd_notify)."""
 
 import os
 import socket
 
 
 def notify(**fields: object) -> None:
-    """READY=1, STATUS="...": does nothing where no systemd listens."""
+    """Sends fields such as READY=1 or STATUS="...". Does nothing outside systemd."""
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address:
         return

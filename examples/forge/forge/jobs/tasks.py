@@ -1,4 +1,4 @@
-"""How a task does its work once, however often its message comes."""
+"""Makes a task write its result once, even if its message is delivered several times."""
 
 import logging
 import time
@@ -15,8 +15,7 @@ from forge.celery import app
 from forge.jobs.models import Job
 
 Work = Callable[..., "Finish"]
-# Writes what the task found out, and returns a few words for people. It runs in the transaction that ends
-# the job.
+# Writes the task's result and returns a short summary. Runs in the transaction that finishes the job.
 Finish = Callable[[], str]
 
 DATABASE_PAUSE_SECONDS = 2.0
@@ -27,12 +26,10 @@ WORDS = Job._meta.get_field("words").max_length
 
 
 def job_task(name: str) -> Callable[[Work], Any]:
-    """Decorator: the function is the work of a task; it takes the job and its arguments and returns a
-    `Finish`.
+    """Decorator that defines a task. The function takes the job's arguments and returns a `Finish`.
 
-    The work may run any number of times, at once even, so it changes nothing. What it returns runs once: in
-    one transaction with the update that ends the job, which succeeds for the first that comes and for
-    nobody after.
+    The function may run several times, even concurrently, so it must change nothing. The `Finish` runs once,
+    in the same transaction as the update that finishes the job. Only the first such update succeeds.
     """
 
     def register(work: Work) -> Any:
@@ -46,21 +43,23 @@ def job_task(name: str) -> Callable[[Work], Any]:
 
 
 def outlast(attempt: Callable[[], str]) -> str:
-    """A failover of the database takes half a minute, in which no other task could do anything either.
-    Whoever waits longer than its time limit gives the message back."""
+    """Retries while the database is down, and requeues the message at the task's time limit.
+
+    Waiting is harmless: a failover takes half a minute, and no other task could run during it.
+    """
     away = False
     while True:
         try:
             if away:
-                time.sleep(DATABASE_PAUSE_SECONDS)  # between two attempts
+                time.sleep(DATABASE_PAUSE_SECONDS)  # retry interval
             return attempt()
         except (OperationalError, InterfaceError) as error:
-            log.warning("the database is away, the task waits for it: %s", " ".join(str(error).split()))
+            log.warning("the database is unavailable, retrying: %s", " ".join(str(error).split()))
             away = True
         except SoftTimeLimitExceeded:
             if not away:
                 raise
-            raise Reject("the database is away", requeue=True) from None
+            raise Reject("the database is unavailable", requeue=True) from None
 
 
 def perform(work: Work, pk: str, arguments: dict[str, object]) -> str:
@@ -86,7 +85,7 @@ def perform(work: Work, pk: str, arguments: dict[str, object]) -> str:
 
 def _end(pk: str, finish: Finish, succeeded: bool) -> str:
     with transaction.atomic():
-        # The update locks the row, so that of two deliveries the second waits here and then finds it ended.
+        # The update locks the row. A second delivery waits here and then finds the job finished.
         ended = Job.objects.filter(pk=pk, finished=None).update(finished=timezone.now(), succeeded=succeeded)
         if not ended:
             return "nothing to do: another delivery has ended this job"

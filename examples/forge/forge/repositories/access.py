@@ -1,7 +1,7 @@
-"""Who may do what with which repository: one answer for HTTPS and SSH.
+"""Access control for repositories, shared by HTTPS and SSH.
 
-What a client asks for is text from a stranger. It is matched whole against the few forms that there are; a
-name then leads to a row of the database, and the row's number to a directory. No part of it becomes a path.
+Client input is untrusted and must fully match one of a few patterns. The name selects a database row, and the
+row's ID selects the directory. No part of the input becomes a path.
 """
 
 import re
@@ -12,10 +12,10 @@ from forge.repositories import volumes
 from forge.repositories.models import Repository
 
 LONGEST = 120
-# As NAME_PATTERN of accounts has it, but in a form that stands inside a longer one.
+# The accounts' NAME_PATTERN without anchors, for use in longer patterns.
 _NAME = r"[a-z0-9]+(?:[._-][a-z0-9]+)*"
 _PATH = re.compile(rf"(?P<owner>{_NAME})/(?P<name>{_NAME})", re.ASCII)
-# What the clients of Git and Mercurial send, and nothing that merely means the same.
+# Exactly the commands that Git and Mercurial clients send. Equivalent spellings are rejected.
 _COMMANDS = (
     (re.compile(r"git-(?P<verb>upload-pack|receive-pack) '/?(?P<path>[^']*)'", re.ASCII), "git"),
     (re.compile(r"git (?P<verb>upload-pack|receive-pack) '/?(?P<path>[^']*)'", re.ASCII), "git"),
@@ -33,7 +33,7 @@ HG_WRITES = frozenset({"unbundle", "pushkey"})
 
 
 class Refused(Exception):
-    """The words are for the user. `status` is what HTTP calls it."""
+    """Access was refused. The message is shown to the user, and `status` is the HTTP status."""
 
     def __init__(self, words: str, status: int = 403) -> None:
         super().__init__(words)
@@ -45,14 +45,14 @@ class Location:
     repository: Repository
     directory: str
     volume: str
-    writable: bool  # for this account; the repository may be frozen all the same
+    writable: bool  # for this account; the repository may still be frozen
 
 
 @dataclass(frozen=True)
 class Command:
     kind: str
     path: str
-    # None: Mercurial's says so only later, inside its protocol.
+    # None for Mercurial, which reveals it only later, inside its protocol.
     write: bool | None
 
 
@@ -63,7 +63,7 @@ def parse(path: str, kind: str) -> tuple[str, str]:
         found = _PATH.fullmatch(bare)
         if found and not found["name"].endswith((".git", ".hg")):
             return found["owner"], found["name"]
-    raise Refused("That is no address of a repository: write owner/name.", 404)
+    raise Refused("That is not a repository address: write owner/name.", 404)
 
 
 def parse_command(text: str) -> Command:
@@ -79,7 +79,7 @@ def parse_command(text: str) -> Command:
 
 
 def find(user: Account | None, path: str, kind: str, write: bool) -> Location:
-    """Raises Refused. Everybody may read; the owner may write."""
+    """Returns the repository's location, or raises Refused. Anyone may read; only the owner may write."""
     owner, name = parse(path, kind)
     found = Repository.objects.select_related("owner").filter(owner__username=owner, name=name).first()
     if found is None:

@@ -1,4 +1,4 @@
-"""Repositories in the JSON API. Everybody may read, as on the pages; who writes says so with a token."""
+"""Repositories in the JSON API. Anyone may read, as on the pages. Writing requires a token."""
 
 import logging
 
@@ -46,7 +46,7 @@ def repository(request: HttpRequest, owner: str, name: str) -> HttpResponse:
 
 
 def _list(request: HttpRequest) -> HttpResponse:
-    """Newest first, a bounded number at once; `next` is the address of the following ones, or null."""
+    """Returns one page, newest first. `next` is the URL of the next page, or null."""
     found = Repository.objects.select_related("owner")
     before = request.GET.get("before", "")
     if before:

@@ -1,7 +1,7 @@
-"""What is in a repository, for people: entries of a directory, a file, the log. Every answer has a bound.
+"""Reads directories, files and the log of a repository for its pages. Every result has a limit.
 
-A revision and a path come from an address, that is, from anybody. The revision is looked up to a full number
-first; a path is then given to git and hg as a plain name, never as a pattern, an option or one of a host.
+The revision and path come from the URL and are untrusted. The revision is first resolved to a full hash. The
+path goes to git and hg as a literal name, never as a pattern, an option or a path on the host.
 """
 
 import re
@@ -15,7 +15,7 @@ SECONDS = 10.0
 MOST_ENTRIES = 1000
 MOST_FILE_BYTES = 512 * 1024
 COMMITS_PER_PAGE = 30
-DEEPEST = 10_000  # commits back; a page further down would take git ever longer
+DEEPEST = 10_000  # commits; git gets slower the more it skips
 LONGEST_PATH = 1000
 _REVISION = re.compile(r"(?!.*\.\.)[A-Za-z0-9][A-Za-z0-9._/-]{0,199}", re.ASCII)
 _FULL = re.compile(r"[0-9a-f]{40,64}", re.ASCII)
@@ -53,7 +53,7 @@ class Commit:
 
 
 def sound_path(path: str) -> str:
-    """The path, without slashes around it. Raises NothingError for what no repository has."""
+    """Returns the path without surrounding slashes. Raises NothingError if it is invalid."""
     parts = [part for part in path.strip("/").split("/") if part]
     if len(path) > LONGEST_PATH or "\0" in path or any(part in (".", "..") for part in parts):
         raise NothingError
@@ -61,7 +61,7 @@ def sound_path(path: str) -> str:
 
 
 class Reader:
-    """One repository at one revision; without one, where its main line is."""
+    """Reads a repository at one revision, by default HEAD or tip."""
 
     def __init__(self, repository: Repository, revision: str = "") -> None:
         self._directory = volumes.get(repository.volume).directory(repository.pk)
@@ -96,7 +96,7 @@ class Reader:
                     "rev-parse", "--verify", "--quiet", "--end-of-options", f"{revision or 'HEAD'}^{{commit}}"
                 )
             else:
-                # `id()` and `bookmark()` take a name; a revset of the client's own could cost anything.
+                # Pass only a name: a revset from the client could be arbitrarily expensive.
                 wanted = f"id('{revision}') or present('{revision}')" if revision else "tip"
                 found = self._hg("log", "-l", "1", "-r", wanted, "-T", "{node}")
         except NothingError:
@@ -109,7 +109,7 @@ class Reader:
         return ""
 
     def entries(self, path: str) -> tuple[list[Entry], bool]:
-        """Directories first; and whether there are more than are shown."""
+        """Returns the entries, directories first, and whether the list was truncated."""
         found = self._git_entries(path) if self._is_git else self._hg_entries(path)
         found.sort(key=lambda entry: (not entry.is_directory, entry.name))
         return found[:MOST_ENTRIES], len(found) > MOST_ENTRIES
@@ -188,7 +188,7 @@ class Reader:
 
 
 def _moment(text: bytes) -> datetime:
-    """What a commit says of its time; anybody may write anything there."""
+    """Parses a commit's timestamp, which is untrusted and may be invalid."""
     try:
         return datetime.fromtimestamp(int(text.split(b" ")[0]), UTC)
     except (ValueError, OverflowError, OSError):

@@ -1,8 +1,8 @@
-"""What the dead left behind: pushes without an end, a freeze without a mover, locks without a holder.
+"""Cleans up after dead processes: unfinished pushes, stale freezes and stale locks.
 
-A lock file of Git names nobody, and one of Mercurial a number. But each process that may write to a
-repository has a row before it begins. So a lock goes when no row is left whose holder may live, and while
-locks are taken away the repository is frozen: nobody begins.
+Git's lock files name no holder, and Mercurial's only a PID. But every process that may write to a repository
+creates a row first. So locks are removed only if the holders of all rows are dead. The repository is frozen
+during the cleanup, so that no push starts.
 """
 
 import logging
@@ -17,7 +17,7 @@ from forge.repositories import commands, holders, volumes
 from forge.repositories.models import Push, Repository
 
 CHECK_SECONDS = 60.0
-# Of Git's own: where its lock files may be, and directories of objects that were never taken over.
+# Git's lock files, and its directories of objects that were never accepted.
 GIT_LOCKS = ("*.lock", "refs/**/*.lock", "objects/info/*.lock", "logs/**/*.lock")
 GIT_QUARANTINE = ("objects/tmp_objdir-*", "objects/incoming-*")
 HG_LOCKS = (".hg/wlock", ".hg/store/lock")
@@ -31,13 +31,13 @@ def dead_pushes(repository: int, *, gone: frozenset[str] = frozenset()) -> list[
 
 
 def has_only_dead_pushes(repository: int) -> bool:
-    """Where others live, their end is waited for by nobody: the last of them puts things in order."""
+    """Returns whether there are open pushes and all are dead. Otherwise the last live one cleans up."""
     dead = dead_pushes(repository)
     return bool(dead) and Push.objects.filter(repository=repository, finished=None).count() == len(dead)
 
 
 def settle(pk: int, *, gone: frozenset[str] = frozenset()) -> bool:
-    """Ends what the dead hold of a repository. False when somebody may live who holds it, or nobody does."""
+    """Cleans up after dead holders. Returns False if there are none, or if any holder may be alive."""
     mine = holders.holder()
     with transaction.atomic():
         found = Repository.objects.select_for_update().get(pk=pk)
@@ -53,7 +53,7 @@ def settle(pk: int, *, gone: frozenset[str] = frozenset()) -> bool:
         if not dead and not found.frozen_by:
             return False
         Repository.objects.filter(pk=pk).update(
-            frozen_by=mine, frozen_for="what a crash left is put in order"
+            frozen_by=mine, frozen_for="it is being cleaned up after a crash"
         )
     try:
         directory = volumes.get(found.volume).directory(pk)
@@ -62,12 +62,12 @@ def settle(pk: int, *, gone: frozenset[str] = frozenset()) -> bool:
             _end(push, found.kind, directory)
     finally:
         Repository.objects.filter(pk=pk, frozen_by=mine).update(frozen_by="", frozen_for="")
-    log.warning("put in order after a crash", extra={"repository": str(found), "pushes": len(dead)})
+    log.warning("cleaned up after a crash", extra={"repository": str(found), "pushes": len(dead)})
     return True
 
 
 def _end(push: Push, kind: str, directory: str) -> None:
-    """Whether it was one is seen in the repository: what has arrived is recorded, and so are its jobs."""
+    """Records the changes that reached the repository, with their jobs, or marks the push as failed."""
     from forge.repositories.pushed import record
 
     arrived = (
@@ -92,7 +92,7 @@ def _is_there(kind: str, directory: str, change: list[str]) -> bool:
 
 
 def remove_locks(kind: str, directory: str) -> list[str]:
-    """Only where nobody who may live holds the repository. Says which there were."""
+    """Removes stale locks and returns their names. Call it only if all holders are dead."""
     root = Path(directory)
     removed = []
     if kind == Repository.Kind.GIT:
@@ -110,7 +110,7 @@ def remove_locks(kind: str, directory: str) -> list[str]:
             (root / name).unlink(missing_ok=True)
             removed.append(name)
     if (root / ".hg/store/journal").exists():
-        # A transaction that was cut off is taken back as a whole.
+        # Roll back the interrupted transaction.
         commands.run(commands.hg(directory, "recover"), timeout_seconds=CHECK_SECONDS)
         removed.append(".hg/store/journal")
     return removed

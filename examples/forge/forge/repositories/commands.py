@@ -1,4 +1,4 @@
-"""How git and hg are started: with settings from here, and none from the repository, the user or the node."""
+"""Runs git and hg with the settings below, and none from the repository, the user or the node."""
 
 import contextlib
 import json
@@ -17,10 +17,10 @@ HG_SERVER = HOOKS / "hg_server.py"
 GIT_SETTINGS = {
     "safe.directory": "*",
     "core.hooksPath": str(HOOKS),
-    # What is acknowledged is on stable storage: objects, packs, references, all of it.
+    # Sync objects, packs and references to stable storage before acknowledging a push.
     "core.fsync": "all",
     "core.fsyncMethod": "fsync",
-    # A push stays the one pack that it came as: over NFS each file costs round trips and a sync of its own.
+    # Keep each push as one pack: over NFS, every file costs round trips and a sync.
     "receive.unpackLimit": "1",
     "receive.fsckObjects": "true",
     # Packs are never rewritten under readers: on another host's NFS client an open one would go stale.
@@ -47,7 +47,7 @@ HG_SETTINGS = {
     "server.bundle1": "false",
     "format.use-share-safe": "false",
     "extensions.share": "!",
-    # Long enough for another push to end, short of every timeout above it.
+    # Long enough for another push to finish, but shorter than all outer timeouts.
     "ui.timeout": "20",
 }
 
@@ -64,7 +64,7 @@ def environment(**more: str) -> dict[str, str]:
         "GIT_CONFIG_COUNT": str(len(settings)),
         **{f"GIT_CONFIG_KEY_{number}": name for number, (name, _) in enumerate(settings)},
         **{f"GIT_CONFIG_VALUE_{number}": value for number, (_, value) in enumerate(settings)},
-        # No file of the node, the user or the repository configures hg: what there is follows here.
+        # Stop hg from reading configuration files of the node, the user or the repository.
         "HGRCPATH": "",
         "HGRCSKIPREPO": "1",
         "HGPLAIN": "1",
@@ -84,7 +84,7 @@ def hg(directory: str, *words: str, settings: Mapping[str, str] | None = None) -
 
 
 def hg_hooks(*, writable: bool) -> dict[str, str]:
-    """Every transaction asks before it closes, and is recorded before the client hears of it."""
+    """Returns hooks that check each transaction before it closes, and record it before the response."""
     program = HOOKS / "hg_hooks.py"
     if not writable:
         return {"hooks.pretxnopen.forge": f"python:{program}:refuse"}
@@ -97,17 +97,17 @@ def hg_hooks(*, writable: bool) -> dict[str, str]:
 
 
 def hg_serve(directory: str, *, writable: bool) -> list[str]:
-    """For SSH."""
+    """Returns the command that serves a Mercurial repository over SSH."""
     settings = {**HG_SETTINGS, **hg_hooks(writable=writable)}
     return [HG_PYTHON, "-I", str(HG_SERVE), directory, json.dumps(settings)]
 
 
 class Failed(Exception):
-    """A program did not do what it was told; the words are its own."""
+    """A program failed. The message is its error output."""
 
 
 class Late(Failed):
-    """It did not end in its time, and was ended."""
+    """A program timed out and was killed."""
 
 
 def run(
@@ -118,7 +118,7 @@ def run(
     most_bytes: int | None = None,
     check: bool = True,
 ) -> bytes:
-    """Its output. With `most_bytes` it is ended when it has said that much, which is no failure."""
+    """Returns the program's output. Stops it after `most_bytes` of output, which is not a failure."""
     stdin = subprocess.PIPE if given else subprocess.DEVNULL
     process = start(words, stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     try:
@@ -156,14 +156,14 @@ def _first_bytes(
 def start(
     words: Sequence[str], *, more: Mapping[str, str] | None = None, **options: object
 ) -> subprocess.Popen[bytes]:
-    """In a session of its own, so that what it starts in turn can be ended with it."""
+    """Starts a program in a new session, so that its children can be killed with it."""
     return subprocess.Popen(
         words, env=environment(**(more or {})), cwd="/", start_new_session=True, **options
     )
 
 
 def end(process: subprocess.Popen[bytes]) -> None:
-    """It and all that it started are gone when this returns."""
+    """Kills the process and its children, and waits for it."""
     end_group(process)
     process.wait()
     for pipe in (process.stdin, process.stdout, process.stderr):
@@ -172,7 +172,7 @@ def end(process: subprocess.Popen[bytes]) -> None:
 
 
 def end_group(process: subprocess.Popen[bytes]) -> None:
-    # Once it has been waited for, its number may be somebody else's.
+    # After the process is reaped, its PID may be reused.
     if process.returncode is not None:
         return
     with contextlib.suppress(ProcessLookupError):

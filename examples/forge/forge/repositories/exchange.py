@@ -1,7 +1,7 @@
-"""A program between a request's body and its answer: both ways in small pieces, nothing whole in memory.
+"""Streams a request body into a program, and the program's output into the response.
 
-One thread does it all: it reads the client only when the program has taken what was read before, so that
-neither waits for the other for ever. A hook of the program asks on a socket of its own in between.
+One thread handles both directions in small chunks. It reads from the client only after the program has
+consumed the previous chunk, which avoids a deadlock. The program's hooks use a separate socket.
 """
 
 import contextlib
@@ -21,26 +21,26 @@ from forge.repositories.holdback import HoldBack
 from forge.repositories.pushed import Recorder
 
 CHUNK_BYTES = 64 * 1024
-# A filer that is silent for so long is not waited for with a thread of ours.
+# Frees the thread if a filer hangs for this long.
 IDLE_SECONDS = 300.0
-# References that change while the client goes away: the push is let end, and recorded.
+# If the client disconnects while references change, the push gets this long to finish and be recorded.
 FINISH_SECONDS = 30.0
 END_SECONDS = 2.0
 LOG_BYTES = 2000
-# What a packed body may unpack to: git packs what it asks for, and never the objects of a push.
+# Limit for a decompressed body. Git compresses fetch requests, but never the objects of a push.
 LARGEST_UNPACKED_BYTES = 256 * 1024 * 1024
 
 log = logging.getLogger("forge.repositories")
 
 
 class BodyError(Exception):
-    """The request's body cannot be read as it says it can."""
+    """The request body cannot be decoded with its declared encoding."""
 
 
 def body_of(stream: BinaryIO, encoding: str) -> Iterator[bytes]:
-    """The body in pieces, unpacked. Gunicorn ends it where the length or the last chunk says."""
+    """Returns the decompressed body in chunks. Gunicorn ends it at Content-Length or the last chunk."""
     if encoding not in ("", "identity", "gzip", "x-gzip"):
-        raise BodyError(f"Content-Encoding {encoding[:40]!r} is not known here; send gzip or none.")
+        raise BodyError(f"Content-Encoding {encoding[:40]!r} is not supported; send gzip or none.")
     pieces = iter(lambda: stream.read(CHUNK_BYTES), b"")
     return unpacked(pieces) if encoding.endswith("gzip") else pieces
 
@@ -57,15 +57,15 @@ def unpacked(pieces: Iterator[bytes]) -> Iterator[bytes]:
             piece = unpacker.unconsumed_tail
             total += len(data)
             if total > LARGEST_UNPACKED_BYTES:
-                raise BodyError("the body unpacks to more than is taken here")
+                raise BodyError("the decompressed body is too large")
             if data:
                 yield data
     if not unpacker.eof:
-        raise BodyError("the body ends in the middle")
+        raise BodyError("the body is truncated")
 
 
 class Exchange:
-    """An answer's content. It has to be closed, as Django does whatever happens."""
+    """The content of a streaming response. It must be closed, which Django always does."""
 
     def __init__(
         self,
@@ -107,7 +107,7 @@ class Exchange:
             try:
                 recorder.held_with(self._process.pid)
             except BaseException:
-                # Nobody else knows of the program: it would wait for its input, and its push for it.
+                # Nothing else can stop the program. It would wait for input and keep its push open.
                 self.close()
                 raise
         os.set_blocking(self._process.stdin.fileno(), False)
@@ -131,15 +131,15 @@ class Exchange:
         if not held:
             raise StopIteration
         if self._recorder is not None and self._recorder.is_changing:
-            # An answer that breaks off is the only one that no client takes for a yes.
+            # An aborted response is the only one that no client treats as success.
             raise ConnectionAbortedError("the push was not recorded, so it is not acknowledged")
         return held
 
     def _step_until_output(self, limit: float) -> bytes:
-        """What the program says next; nothing when it has ended."""
+        """Returns the program's next output, or empty bytes when it has ended."""
         while True:
             if not self._pending and self._body is not None:
-                # What is there already goes first; only then is the client waited for.
+                # Handle pending events before blocking on the client.
                 events = self._selector.select(0)
                 if not events:
                     self._read_body()
@@ -147,7 +147,7 @@ class Exchange:
             else:
                 events = self._selector.select(max(0.0, limit - time.monotonic()))
                 if not events:
-                    log.warning("a program was silent for too long and was ended")
+                    log.warning("a program produced no output for too long and was killed")
                     return b""
             for key, _ in events:
                 if key.fileobj is self._line:
@@ -183,7 +183,7 @@ class Exchange:
             written = os.write(self._process.stdin.fileno(), self._pending)
         except BlockingIOError:
             return
-        except BrokenPipeError:  # it has heard enough
+        except BrokenPipeError:  # the program closed its input
             self._selector.unregister(self._process.stdin)
             self._process.stdin.close()
             self._body, self._pending = None, memoryview(b"")

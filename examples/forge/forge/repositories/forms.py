@@ -8,7 +8,7 @@ from forge.repositories.tasks import repository_made
 
 
 class RepositoryForm(forms.ModelForm):
-    """The one way in: the page and the API both validate and save through it."""
+    """Validates and saves a repository, for both the page and the API."""
 
     class Meta:
         model = Repository
@@ -55,10 +55,10 @@ class RepositoryForm(forms.ModelForm):
         try:
             with transaction.atomic():
                 repository = self.save()
-                # Its directory is there before its row is, for others. A crash between the two leaves an
-                # empty directory that no row names.
+                # The directory exists before the row is committed. A crash in between leaves an empty
+                # directory without a row.
                 storage.create(repository)
-                # The jobs are promised with the repository or not at all.
+                # The jobs are committed together with the repository.
                 repository_made(repository)
                 return repository
         except IntegrityError:

@@ -1,4 +1,4 @@
-"""Requests of Mercurial, passed to hooks/hg_server.py: one such program per process, started when needed."""
+"""Passes Mercurial requests to hooks/hg_server.py. Each process starts one such server on demand."""
 
 import contextlib
 import json
@@ -20,7 +20,7 @@ from forge.repositories import commands, holders
 from forge.repositories.pushed import Recorder
 
 FRAME = struct.Struct(">cI")
-# A silent filer keeps a child waiting for so long; then the client is told.
+# If a filer blocks a child for this long, the client gets an error.
 SILENCE_SECONDS = 300.0
 START_SECONDS = 30.0
 
@@ -32,7 +32,7 @@ class ChildError(Exception):
 
 
 class Server:
-    """The program, kept: started again when it has died."""
+    """A long-running hg_server.py, restarted if it has died."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -76,7 +76,7 @@ server = Server()
 
 
 class HgExchange:
-    """One request. `status` and `headers` are there when it has been made; iterating gives the answer."""
+    """One request. The constructor sets `status` and `headers`; iterating yields the response body."""
 
     def __init__(
         self,
@@ -110,14 +110,14 @@ class HgExchange:
     def _take_number(self) -> None:
         kind, data = self._frame()
         if kind != b"P":
-            raise ChildError("the child said nothing of itself")
+            raise ChildError("the child did not send its PID")
         self._pid = int(data)
         self._started = holders.started(self._pid)
         if self._recorder is not None:
             self._recorder.held_with(self._pid)
 
     def _send_body(self, body: Iterator[bytes]) -> None:
-        """As long as the child wants it: when it answers early, the rest is not its business."""
+        """Sends the body to the child, and stops if the child responds early."""
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
             for piece in body:
                 if select.select([self._connection], [], [], 0)[0]:
@@ -135,10 +135,10 @@ class HgExchange:
                     return kind, data
         except OSError as error:
             raise ChildError(f"the child does not answer: {error}") from None
-        raise ChildError("the child ended in the middle")
+        raise ChildError("the child exited unexpectedly")
 
     def _next(self) -> tuple[bytes, bytes]:
-        """The next frame that is not a question; those are answered."""
+        """Answers hook requests and returns the next frame of another kind."""
         while True:
             kind, data = self._frame()
             if kind != b"H":
@@ -183,11 +183,11 @@ class HgExchange:
             self._at_end()
 
     def _end_child(self) -> None:
-        """It takes its transaction back when it finds the client gone. What is silent is ended."""
+        """Gives the child time to roll back after a disconnect, then kills it."""
         limit = time.monotonic() + 2.0
         while self._pid and holders.started(self._pid) == self._started != "":
             if time.monotonic() > limit:
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(self._pid, signal.SIGKILL)
                 return
-            time.sleep(0.02)  # between two looks at a condition
+            time.sleep(0.02)  # poll interval

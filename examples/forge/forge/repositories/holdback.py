@@ -1,10 +1,10 @@
-"""Keeps back what acknowledges a push, until it may be said.
+"""Holds back the acknowledgement of a push until the push is recorded.
 
-Git's client takes the report of its references for the answer, and over HTTP it does not mind when nothing
-follows. So of what `git receive-pack` says, only progress and errors pass at once; the rest waits.
+Git's client treats the reference report as the result, even if the HTTP response breaks off after it. So only
+the progress and errors of `git receive-pack` pass at once.
 """
 
-LENGTH = 4  # of a packet's head: its length in hexadecimal digits, the head included
+LENGTH = 4  # bytes in a packet's header, which gives the length in hexadecimal, including the header
 PASSING = (b"\x02", b"\x03")  # the bands of progress and of errors
 # A report is a line for each reference.
 MOST_HELD_BYTES = 32 * 1024 * 1024
@@ -17,7 +17,7 @@ class HoldBack:
         self._banded = True
 
     def feed(self, data: bytes) -> bytes:
-        """What may pass of it now."""
+        """Returns the part of the data that can be sent now."""
         if not self._banded:
             return self._keep(data)
         self._rest += data
@@ -29,7 +29,7 @@ class HoldBack:
                 length = 0
             band = self._rest[LENGTH : LENGTH + 1]
             if length <= LENGTH or band not in (b"\x01", *PASSING):
-                # A flush, or a client without bands: all that follows is of the report.
+                # A flush packet, or a client without side bands: the rest belongs to the report.
                 self._banded = False
                 rest, self._rest = self._rest, b""
                 self._keep(rest)
@@ -46,7 +46,7 @@ class HoldBack:
     def _keep(self, data: bytes) -> bytes:
         self._held += data
         if len(self._held) > MOST_HELD_BYTES:
-            raise ValueError("a report of a push has no end")
+            raise ValueError("the push report is too large")
         return b""
 
     def release(self) -> bytes:

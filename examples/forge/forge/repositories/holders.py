@@ -1,7 +1,7 @@
-"""Who holds something: host, boot, each process with its start time. A holder is dead only when proven so.
+"""Identifies a holder by host, boot ID, and each PID with its start time. It is alive until proven dead.
 
-A process number alone proves nothing, since numbers come again; nor does silence, since a host that was cut
-off may be writing still. What a host can prove is about itself, and about its earlier boots.
+A PID alone proves nothing, because PIDs are reused. Nor does silence, because a disconnected host may still
+write. A host can only prove the death of its own processes, including those of earlier boots.
 """
 
 import functools
@@ -12,14 +12,14 @@ from django.conf import settings
 
 from forge.repositories.models import NodeBoot
 
-# A holder that has let go: process 0 is nobody's.
+# Marks a released hold: no process has PID 0.
 NOBODY = "- - 0:-"
 START_TIME = 19  # field of /proc/PID/stat, counted from after the name
 
 
 @functools.cache
 def boot() -> str:
-    """systemd gives it to services, whose view of /proc has no such file."""
+    """Returns the boot ID. systemd passes it to services, which cannot read it from /proc."""
     given = os.environ.get("BOOT_ID", "")
     return (given or Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()).replace(
         "-", ""
@@ -27,24 +27,24 @@ def boot() -> str:
 
 
 def started(pid: int) -> str:
-    """When a process of this host was started, in ticks; empty when there is none of this number."""
+    """Returns a local process's start time in ticks, or an empty string if it does not exist."""
     try:
         text = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace")
     except OSError:
         return ""
-    # The name in brackets may hold anything. A zombie writes no more.
+    # The name in parentheses can contain any character. A zombie can no longer write.
     fields = text.rpartition(")")[2].split()
     return "" if fields[0] in ("Z", "X") else fields[START_TIME]
 
 
 def holder(*others: int) -> str:
-    """This process, and others of this host that hold with it."""
+    """Returns the holder string for this process and the given local PIDs."""
     processes = ",".join(f"{pid}:{started(pid)}" for pid in (os.getpid(), *others))
     return f"{settings.NODE_NAME} {boot()} {processes}"
 
 
 def is_dead(text: str, *, gone: frozenset[str] = frozenset()) -> bool:
-    """`gone` are hosts that an operator says will never write again."""
+    """Returns whether the holder is proven dead. An operator has declared the hosts in `gone` dead."""
     node, its_boot, processes = text.split(" ")
     if text == NOBODY or node in gone:
         return True
@@ -61,7 +61,7 @@ _registered = False
 
 
 def register() -> None:
-    """Once per process: others may then know that an earlier boot of this host is over."""
+    """Records the boot ID once per process, so that other hosts know that earlier boots have ended."""
     global _registered
     if not _registered:
         NodeBoot.objects.update_or_create(node=settings.NODE_NAME, defaults={"boot": boot()})

@@ -26,10 +26,10 @@ class Repository(models.Model):
     kind = models.CharField(max_length=3, choices=Kind)
     description = models.CharField(max_length=500, blank=True)
     created = models.DateTimeField(auto_now_add=True)
-    # Where it is: the one writable copy. Empty: it was made without storage. (Defaults of the database's own:
-    # until the switch, the release before goes on making rows without these columns.)
+    # The volume with the only writable copy; empty if it was created without storage. db_default is needed
+    # because the previous release inserts rows without these columns until the switch.
     volume = models.CharField(max_length=31, blank=True, default="", db_default="", db_index=True)
-    # Who keeps it read-only for now (holders.py), and why. Empty: nobody does.
+    # The holder (holders.py) that keeps it read-only, and the reason. Empty if it is not frozen.
     frozen_by = models.CharField(max_length=200, blank=True, default="", db_default="")
     frozen_for = models.CharField(max_length=100, blank=True, default="", db_default="")
     pushed = models.DateTimeField(null=True)
@@ -60,11 +60,11 @@ class Push(models.Model):
     volume = models.CharField(max_length=31)
     holder = models.CharField(max_length=200)
     begun = models.DateTimeField(default=timezone.now)
-    # All of it is on the volume, and its references are about to change.
+    # Set when all data is on the volume and the references are about to change.
     prepared = models.DateTimeField(null=True)
     finished = models.DateTimeField(null=True)
     succeeded = models.BooleanField(null=True)
-    # [name, old, new] of each reference, or of what Mercurial calls by other names.
+    # [name, old, new] of each reference, or of Mercurial's equivalents.
     changes = models.JSONField(default=list)
 
     class Meta:
@@ -76,14 +76,14 @@ class Push(models.Model):
 
 
 class NodeBoot(models.Model):
-    """Which boot a node is in. What an earlier one of its boots held is held by nobody."""
+    """A node's current boot ID. Holders from its earlier boots are dead."""
 
     node = models.CharField(max_length=100, unique=True)
     boot = models.CharField(max_length=40)
 
 
 class Move(models.Model):
-    """A repository on its way to another volume, and the old copy until somebody confirms that it may go."""
+    """A repository's move to another volume. The old copy is kept until an operator confirms the move."""
 
     class State(models.TextChoices):
         COPYING = "copying"
@@ -94,9 +94,10 @@ class Move(models.Model):
     source = models.CharField(max_length=31)
     target = models.CharField(max_length=31)
     state = models.CharField(max_length=9, choices=State, default=State.COPYING)
-    # Each start has a directory of its own on the target, so that a mover who was overtaken writes nowhere.
+    # Each attempt has its own directory on the target, so that a superseded mover cannot write there.
     attempt = models.PositiveIntegerField(default=1)
-    # Of the environment's lock: a later operation takes over from an earlier one, never the other way.
+    # Revision of the environment's lock. A newer operation can take over from an older one, but not the
+    # reverse.
     revision = models.BigIntegerField(default=0)
     holder = models.CharField(max_length=200)
     began = models.DateTimeField(default=timezone.now)
@@ -116,7 +117,7 @@ class Move(models.Model):
 
 
 class Activity(models.Model):
-    """What happened, for the feed; written by a task."""
+    """An entry of the activity feed, written by a task."""
 
     account = models.ForeignKey(settings.AUTH_USER_MODEL, on_delete=models.CASCADE, related_name="activities")
     repository = models.ForeignKey(Repository, on_delete=models.CASCADE, related_name="activities")
@@ -129,7 +130,7 @@ class Activity(models.Model):
 
 
 class Statistics(models.Model):
-    """The last counting, done by a task. One row."""
+    """The latest counts, written by a task. One row."""
 
     id = models.PositiveSmallIntegerField(primary_key=True, default=1, editable=False)
     repositories = models.PositiveIntegerField()

@@ -1,8 +1,8 @@
-"""A repository moves to another volume: copied while it lives, frozen for the difference only, then switched.
+"""Moves a repository to another volume: copies it live, freezes it to copy the difference, then switches.
 
-At every moment the database names one volume, and only the copy there is written to. What a mover does before
-the switch may be cut short: the source is still the repository, and the freeze of a mover that is proven dead
-counts for nothing. The switch is one transaction, and only the mover that holds the freeze does it.
+The database always names one volume, and only that copy is written to. A move can be interrupted before the
+switch: the source stays in use, and the freeze of a mover that is proven dead is ignored. The switch is one
+transaction, which only the holder of the freeze can make.
 """
 
 import os
@@ -21,22 +21,22 @@ from django.utils import timezone
 from forge.repositories import cleaning, commands, holders, packs, storage, volumes
 from forge.repositories.models import Move, Push, Repository
 
-# Pushes whose references are changing; they take milliseconds, or as long as a filer hangs.
+# The wait for pushes that are changing references. They take milliseconds, unless a filer hangs.
 QUIET_SECONDS = 60.0
 POLL_SECONDS = 0.05
 CHECK_SECONDS = 3600.0
-# A file that was touched so shortly before its copy may have been touched again within one tick of a clock.
+# A file modified this shortly before the copy may have changed again within one clock tick.
 UNSURE_SECONDS = 60.0
 COPY_BYTES = 1024 * 1024
-# Never part of a copy: objects that no push has taken over yet.
+# Temporary objects of unfinished pushes, which are never copied.
 PASSING = ("tmp_objdir-", "incoming-", "tmp_pack_", "tmp_idx_", "tmp_obj_")
 
-# What is told at each step; a test's may raise, which is its way to crash there.
+# Called with the name of each step. Tests use it to simulate a crash there.
 Tell = Callable[[str], None]
 
 
 class MoveError(Exception):
-    """The repository was not moved; it is where it was, and takes pushes."""
+    """The move failed. The repository stays on its volume and accepts pushes."""
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ class Moved:
 
 @contextmanager
 def _staying() -> Iterator[None]:
-    """What a volume or a program cannot do is told of the one repository, which is where it was."""
+    """Converts volume and program errors to a MoveError, so that only this repository fails."""
     try:
         yield
     except (OSError, commands.Failed, volumes.Unavailable) as error:
@@ -58,7 +58,7 @@ def _staying() -> Iterator[None]:
 
 @_staying()
 def move(pk: int, target: str, revision: int, tell: Tell = lambda _step: None) -> Moved:
-    """Raises MoveError. `revision` is of the environment's lock: a later operation takes over."""
+    """Moves a repository, or raises MoveError. An operation with a higher lock `revision` takes over."""
     holders.register()
     cleaning.settle(pk)
     mine = holders.holder()
@@ -76,7 +76,7 @@ def move(pk: int, target: str, revision: int, tell: Tell = lambda _step: None) -
     wrong = _check(repository.kind, staging)
     frozen_before = 0.0
     if wrong:
-        # Copied while it lived, it may be of no moment. Once it is of one, pushes go on during its check.
+        # A live copy may be inconsistent. Sync it during a freeze, then check again while pushes continue.
         with _frozen(repository, entry, mine) as frozen_at:
             sync(source, staging, recopy_after=began - UNSURE_SECONDS)
             frozen_before = time.monotonic() - frozen_at
@@ -107,7 +107,7 @@ def move(pk: int, target: str, revision: int, tell: Tell = lambda _step: None) -
 
 
 def _open(pk: int, target: str, revision: int, mine: str) -> tuple[Move, Repository]:
-    """The move's row: new, or one that was cut short and is taken over."""
+    """Creates the move's row, or takes over the row of an interrupted move."""
     with transaction.atomic():
         repository = Repository.objects.select_for_update().get(pk=pk)
         entry = Move.objects.filter(repository=pk).exclude(state=Move.State.CONFIRMED).first()
@@ -131,7 +131,7 @@ def _open(pk: int, target: str, revision: int, mine: str) -> tuple[Move, Reposit
         if not holders.is_dead(entry.holder) and entry.holder != mine and revision <= entry.revision:
             raise MoveError(f"it is being moved to {entry.target} already, by {entry.holder.split(' ')[0]}")
         if repository.frozen_by == entry.holder:
-            # Whoever froze it can no more switch it.
+            # The previous mover can no longer switch it.
             Repository.objects.filter(pk=pk).update(frozen_by="", frozen_for="")
         if entry.target != target:
             _forget(entry, pk)
@@ -146,7 +146,7 @@ def _staging(final: str, entry: Move) -> str:
 
 
 def _forget(entry: Move, pk: int) -> None:
-    """What an earlier start has copied to another volume is no use here."""
+    """Removes an earlier attempt's copy from a different target volume."""
     final = volumes.get(entry.target).directory(pk)
     for path in Path(final).parent.glob(f"{pk}.move-{entry.pk}-*"):
         shutil.rmtree(path)
@@ -155,12 +155,12 @@ def _forget(entry: Move, pk: int) -> None:
 
 
 def _take_over(final: str, staging: str, entry: Move) -> None:
-    """What an earlier start has copied becomes this one's, by another name: the other cannot write there."""
+    """Reuses an earlier attempt's copy. Renames it, so that the earlier mover cannot write to it."""
     parent = Path(final).parent
     storage.make_parent(parent)
     earlier = sorted(parent.glob(f"{Path(final).name}.move-{entry.pk}-*"))
     if os.path.isdir(final):
-        # It was cut off between its last two steps: nobody has served this copy.
+        # The attempt stopped between its last two steps, so this copy was never served.
         earlier.append(Path(final))
     for number, path in enumerate(earlier):
         if number == len(earlier) - 1:
@@ -187,9 +187,12 @@ def sync(
     within: str = "",
     apart: frozenset[str] = frozenset(),
 ) -> Copied:
-    """Makes `target` the same. While the source lives it may be the same of no moment: references go before
-    objects, so that what they name is there. A file counts as known by size and time, unless it was changed
-    after `recopy_after`. `within` is where in the repository both are. Packs in `apart` stay as they are."""
+    """Mirrors `source` to `target`. The copy may be inconsistent if the source is in use.
+
+    References are copied before objects, so that their objects exist. A file with the same size and time is
+    skipped, unless it changed after `recopy_after`. `within` is the path of both directories inside the
+    repository. Packs in `apart` are left unchanged.
+    """
     size, changed = 0, False
     apart_here = apart if within == "objects/pack/" else frozenset()
     names = sorted(os.listdir(source), key=lambda name: (name == "objects", name))
@@ -204,7 +207,7 @@ def sync(
             continue
         try:
             found = os.lstat(f"{source}/{name}")
-        except FileNotFoundError:  # it lives
+        except FileNotFoundError:  # removed since the listing
             continue
         if stat.S_ISDIR(found.st_mode):
             if not os.path.isdir(f"{target}/{name}"):
@@ -230,20 +233,22 @@ def sync(
 
 
 def _gather(kind: str, source: str, copy: str) -> frozenset[str]:
-    """Makes one pack of many in the copy. Says which files differ from then on."""
+    """Repacks the copy if it has many packs. Returns the files that now differ from the source."""
     if kind != Repository.Kind.GIT:
         return frozenset()
     try:
         return packs.gather(copy)
     except commands.Failed:
-        # Many packs are slow, and not wrong. What was begun is taken back while pushes go on.
+        # Many packs are slow but correct. Undo the partial repack while pushes continue.
         sync(source, copy, recopy_after=float("inf"))
         return frozenset()
 
 
 def _passes(name: str, within: str) -> bool:
-    """A lock, or an object that is still being written: only where Git gives the names. Branches are files of
-    users' names, and so is all that Mercurial keeps."""
+    """Returns whether this is a Git lock or temporary object.
+
+    Matches only names that Git chooses: users name the branches and the files in Mercurial's store.
+    """
     if within.startswith(".hg/"):
         return False
     return name.endswith(".lock") or (within.startswith("objects/") and name.startswith(PASSING))
@@ -267,7 +272,7 @@ def _copy(source: str, target: str, found: os.stat_result) -> bool:
             os.utime(writer.fileno(), ns=(found.st_atime_ns, found.st_mtime_ns))
             os.fsync(writer.fileno())
     except FileNotFoundError:
-        if os.path.exists(source):  # then it is the target's directory that is gone: somebody took over
+        if os.path.exists(source):  # the target directory is gone: another mover took over
             raise
         return False
     os.replace(beside, target)
@@ -281,11 +286,11 @@ def _remove(path: str) -> None:
         os.unlink(path)
 
 
-# --- proving ------------------------------------------------------------------------------------------------
+# --- checking -----------------------------------------------------------------------------------------------
 
 
 def _check(kind: str, directory: str) -> str:
-    """What the repository's own check has against it; empty when all is well."""
+    """Returns the errors from `git fsck` or `hg verify`, or an empty string."""
     return _failure(
         commands.git("--git-dir", directory, "fsck", "--full", "--no-dangling", "--no-progress")
         if kind == Repository.Kind.GIT
@@ -302,14 +307,16 @@ def _failure(words: Sequence[str], given: bytes = b"") -> str:
 
 
 def _unsound(copy: str, wrong: str) -> MoveError:
-    """The next start makes a new copy: in this one, what is damaged counts as copied."""
+    """Removes a damaged copy and returns the error. A retry would treat its files as already copied."""
     shutil.rmtree(copy)
     return MoveError(f"the copy is not sound: {wrong}")
 
 
 def _difference_problems(kind: str, source: str, target: str, checked: Sequence[str]) -> str:
-    """What is wrong with all that came after these heads passed their check, or how the two copies differ.
-    A whole check would hold pushes up for as long as the repository is big."""
+    """Returns errors in the data added after the `checked` heads, or a difference between the copies.
+
+    A full check would block pushes for a time that grows with the repository.
+    """
     if kind == Repository.Kind.GIT:
         words = commands.git(
             "--git-dir", target, "rev-list", "--objects", "--verify-objects", "--quiet", "--all", "--stdin"
@@ -329,7 +336,7 @@ def _difference_problems(kind: str, source: str, target: str, checked: Sequence[
 
 
 def _heads(kind: str, directory: str) -> list[str]:
-    """From where all that the copy has is reached: Git's references, or Mercurial's last revision."""
+    """Returns the heads that cover the whole copy: Git's references, or Mercurial's last revision."""
     words = (
         commands.git("--git-dir", directory, "for-each-ref", "--format=%(objectname)")
         if kind == Repository.Kind.GIT
@@ -352,7 +359,7 @@ def _state(kind: str, directory: str) -> bytes:
 
 @contextmanager
 def _frozen(repository: Repository, entry: Move, mine: str) -> Iterator[float]:
-    """Gives the moment since when nobody can begin to push. Whatever happens within, it ends with this."""
+    """Freezes the repository and yields the time of the freeze. Always unfreezes it on exit."""
     began = _freeze(repository, entry, mine)
     try:
         yield began
@@ -361,7 +368,7 @@ def _frozen(repository: Repository, entry: Move, mine: str) -> Iterator[float]:
 
 
 def _freeze(repository: Repository, entry: Move, mine: str) -> float:
-    """No push changes it any more when this returns. Says since when nobody can begin to."""
+    """Blocks new pushes and waits for those that are writing. Returns the time of the freeze."""
     why = f"it is being moved to {entry.target}"
     limit = time.monotonic() + QUIET_SECONDS
     while True:
@@ -372,7 +379,7 @@ def _freeze(repository: Repository, entry: Move, mine: str) -> float:
                 frozen_at = time.monotonic()
             elif found.frozen_by != mine:
                 raise MoveError(f"it is read-only already: {found.frozen_for}")
-        # Only these write. Others that have begun will ask before they do, and be refused.
+        # Only these pushes write. Other open ones check the freeze first and are refused.
         changing = Push.objects.filter(repository=repository.pk, finished=None).exclude(prepared=None)
         waiting = list(changing)
         if not waiting:
@@ -381,10 +388,10 @@ def _freeze(repository: Repository, entry: Move, mine: str) -> float:
             _thaw(repository.pk, mine)
             raise MoveError(f"a push has not ended within {QUIET_SECONDS:g} s; move it again later")
         if all(holders.is_dead(push.holder) for push in waiting):
-            # It settles nothing while another push lives that has not come so far.
+            # settle() does nothing while another live push has not reached this stage.
             _thaw(repository.pk, mine)
             cleaning.settle(repository.pk)
-        time.sleep(POLL_SECONDS)  # between two looks at a condition
+        time.sleep(POLL_SECONDS)  # poll interval
 
 
 def _thaw(pk: int, mine: str) -> None:
@@ -392,7 +399,7 @@ def _thaw(pk: int, mine: str) -> None:
 
 
 def _switch(repository: Repository, entry: Move, mine: str, size: int, milliseconds: int) -> None:
-    """One transaction: from its commit on, the copy is the repository."""
+    """Makes the copy the live repository, in one transaction."""
     with transaction.atomic():
         switched = Repository.objects.filter(pk=repository.pk, volume=entry.source, frozen_by=mine).update(
             volume=entry.target, frozen_by="", frozen_for="", size_bytes=size
@@ -409,7 +416,7 @@ def _switch(repository: Repository, entry: Move, mine: str, size: int, milliseco
 
 @_staying()
 def confirm(entry: Move) -> None:
-    """The old copy goes, once the new one has passed its check again. Raises MoveError."""
+    """Checks the new copy again and removes the old one. Raises MoveError."""
     repository = entry.repository
     if repository.volume != entry.target:
         raise MoveError(f"it is on {repository.volume}, not on {entry.target}: nothing was removed")

@@ -1,5 +1,7 @@
-"""Each push leaves a pack, and a clone opens them all. They become one where nobody reads them yet: in the
-copy that a move makes."""
+"""Merges Git packs in the copy that a move makes, while it has no readers.
+
+Each push adds a pack, and a clone must open all of them.
+"""
 
 import os
 
@@ -10,12 +12,12 @@ SECONDS = 3600.0
 
 
 def gather(directory: str) -> frozenset[str]:
-    """The files in objects/pack that only one of the copy and its original has afterwards. Raises Failed."""
+    """Repacks if needed. Returns the files added to or removed from objects/pack. Raises Failed."""
     place = f"{directory}/objects/pack"
     before = frozenset(os.listdir(place))
     if sum(name.endswith(".pack") for name in before) <= MANY_PACKS:
         return frozenset()
-    # With objects that no branch has any more: a push that began before may build on them.
+    # Keep unreachable objects, because a push in progress may depend on them.
     words = ["repack", "-a", "-d", "--keep-unreachable", "-n", "--quiet"]
     commands.run(commands.git("--git-dir", directory, *words), timeout_seconds=SECONDS)
     return before ^ frozenset(os.listdir(place))

@@ -1,4 +1,4 @@
-"""A push from its beginning to its record, for whichever transport carries it.
+"""Tracks and records a push, for any transport.
 
     recorder = Recorder(location, account)
     recorder.begin()                 # before the program may write; raises Refused
@@ -6,8 +6,8 @@
     answer = recorder.hook(line)     # each line that a hook sends gets one back
     recorder.end()                   # the program and all that it started have ended
 
-The row of a push is there before anything is written. Between `prepare` and `done` references change: a move
-waits for that, and what a crash leaves there is settled by whoever comes next, from the repository itself.
+A push's row exists before anything is written. References change between `prepare` and `done`, and a move
+waits for that. After a crash in that phase, the next push or move reads the outcome from the repository.
 """
 
 import json
@@ -23,7 +23,7 @@ from forge.repositories.access import Location, Refused
 from forge.repositories.models import Push, Repository
 from forge.repositories.tasks import repository_pushed
 
-# A move freezes a repository for seconds: who comes meanwhile waits for it.
+# A move freezes a repository for seconds. New pushes wait up to this long.
 FROZEN_PATIENCE_SECONDS = 20.0
 POLL_SECONDS = 0.2
 RECORD_SECONDS = 20.0
@@ -52,10 +52,10 @@ class Recorder:
                 continue
             if time.monotonic() > limit:
                 raise Refused(f"{self.location.repository} takes no pushes now: {frozen_for}.", 503)
-            time.sleep(POLL_SECONDS)  # between two looks at a condition
+            time.sleep(POLL_SECONDS)  # poll interval
 
     def _try_begin(self) -> tuple[bool, str]:
-        """(whether something of the dead is in the way, why it waits); neither when the push has begun."""
+        """Returns (whether a dead holder blocks the push, why it must wait), or (False, "") on success."""
         with transaction.atomic():
             found = Repository.objects.select_for_update().get(pk=self.location.repository.pk)
             if found.volume != self.location.volume:
@@ -63,7 +63,7 @@ class Recorder:
             if found.frozen_by:
                 return holders.is_dead(found.frozen_by), found.frozen_for
             if cleaning.has_only_dead_pushes(found.pk):
-                return True, "what a crash left has to be put in order"
+                return True, "it must be cleaned up after a crash"
             self._push = Push.objects.create(
                 repository=found,
                 account=self.account,
@@ -74,11 +74,11 @@ class Recorder:
 
     @property
     def is_changing(self) -> bool:
-        """Its references may be changing now."""
+        """Whether the references may be changing now."""
         return self._changing
 
     def held_with(self, pid: int) -> None:
-        """The process that writes, beside this one: it may outlive it."""
+        """Adds the writing process to the holder, because it may outlive this one."""
         assert self._push is not None
         self._push.holder = holders.holder(pid)
         self._push.save(update_fields=["holder"])
@@ -104,9 +104,9 @@ class Recorder:
         return json.dumps(answer).encode() + b"\n"
 
     def prepare(self, changes: list[list[str]]) -> None:
-        """From here on the repository changes. Raises Refused when it is frozen or elsewhere."""
+        """Marks the start of the changes. Raises Refused if the repository is frozen or has moved."""
         assert self._push is not None
-        # Mercurial may prepare a second transaction before it says of the first that it is done.
+        # Mercurial may prepare a second transaction before it reports the first as done.
         self._changes = [*self._changes, *changes][:MOST_CHANGES]
         with transaction.atomic():
             found = Repository.objects.select_for_update().get(pk=self.location.repository.pk)
@@ -116,19 +116,19 @@ class Recorder:
                 raise Refused(f"{found} takes no pushes now: {found.frozen_for}. Push again in a minute.")
             mine = Push.objects.select_for_update().filter(pk=self._push.pk).first()
             if mine is not None and mine.finished and self._recorded:
-                # A second transaction of one request is a push of its own.
+                # A second transaction in one request is a separate push.
                 mine = self._push = Push.objects.create(
                     repository=found, account=self.account, volume=found.volume, holder=self._push.holder
                 )
                 self._recorded = False
             if mine is None or mine.finished:
-                # Whoever took this process for dead has ended its push.
+                # Another process considered this one dead and closed its push.
                 raise Refused("This push was given up. Push again.")
             Push.objects.filter(pk=mine.pk).update(prepared=timezone.now(), changes=self._changes)
         self._changing = True
 
     def done(self) -> None:
-        """Records it, or raises. A failover of the database takes a while; the client waits, not us alone."""
+        """Records the push, or raises. Retries during a database failover, while the client waits."""
         assert self._push is not None
         limit = time.monotonic() + RECORD_SECONDS
         while True:
@@ -145,11 +145,14 @@ class Recorder:
                 if time.monotonic() > limit:
                     raise
                 connection.close()
-                time.sleep(1)  # between two tries
+                time.sleep(1)  # retry interval
 
     def end(self, *, killed: bool) -> None:
-        """Without a record by now it was nothing, or it was cut off between its references and its record.
-        What was killed may have left locks, too."""
+        """Releases the push and cleans up.
+
+        An unrecorded push either changed nothing or was interrupted after its references changed. A killed
+        program may also have left locks.
+        """
         if self._push is None:
             return
         repository = self.location.repository.pk
@@ -161,12 +164,12 @@ class Recorder:
             if cleaning.dead_pushes(repository):
                 cleaning.settle(repository)
         except (OperationalError, InterfaceError):
-            # The row stays, and tells the next push what is to be settled once this process is gone.
+            # The row stays, so that the next push cleans up after this process has exited.
             log.exception("push could not be ended", extra={"repository": str(self.location.repository)})
 
 
 def record(pk: int, changes: list[list[str]] | None = None) -> None:
-    """The push is a fact: its end, its jobs and the repository's date in one transaction, once."""
+    """Finishes the push, creates its jobs and updates the repository's date: once, in one transaction."""
     with transaction.atomic():
         push = Push.objects.select_for_update().select_related("repository").get(pk=pk)
         if push.finished:

@@ -1,4 +1,4 @@
-"""Directories of repositories on their volumes: made whole or not at all, measured, and cleared away."""
+"""Creates (atomically), measures and removes repository directories on volumes."""
 
 import os
 import shutil
@@ -10,12 +10,12 @@ from forge.repositories import commands, volumes
 from forge.repositories.commands import Failed
 from forge.repositories.models import Repository
 
-# Less than the database lets a transaction be idle: a filer that hangs costs an error, not a half repository.
+# Below the database's idle transaction timeout, so a hanging filer causes an error, not a partial repository.
 CREATE_SECONDS = 8.0
 
 
 def create(repository: Repository) -> None:
-    """Call it in the transaction that makes the row. Without volumes a repository is a record only."""
+    """Creates the directory, if there are volumes. Call it in the transaction that creates the row."""
     if not settings.VOLUMES:
         return
     volume = volumes.with_room()
@@ -23,7 +23,7 @@ def create(repository: Repository) -> None:
         raise volumes.Unavailable("No volume has room for a new repository just now. Tell the operators.")
     with volume.enter():
         try:
-            # A program of its own, which can be ended when the filer falls silent in the middle.
+            # A separate process can be killed if the filer hangs.
             commands.run(
                 ["/usr/bin/python3", "-IS", str(commands.HOOKS / "new_repository.py"),
                  repository.kind, volume.directory(repository.pk)],
@@ -48,7 +48,7 @@ def measure(repository: Repository, *, timeout_seconds: float) -> tuple[int, int
 
 
 def remove(directory: str) -> None:
-    """Out of sight in one step, then gone. Again after a crash: what is left of an earlier time goes, too."""
+    """Renames the directory atomically, then deletes it. Also deletes the rest of an interrupted removal."""
     away = Path(f"{directory}.removed")
     if away.exists():
         shutil.rmtree(away)
@@ -58,7 +58,7 @@ def remove(directory: str) -> None:
 
 
 def keep(directory: str | Path) -> None:
-    """The directory's entries are on stable storage."""
+    """Syncs the directory's entries to stable storage."""
     handle = os.open(directory, os.O_RDONLY)
     try:
         os.fsync(handle)
@@ -67,7 +67,7 @@ def keep(directory: str | Path) -> None:
 
 
 def make_parent(parent: Path) -> None:
-    """Of a repository's directory. The volume's own is not made: under a missing mount there is none."""
+    """Creates a repository's parent directory. Fails if the volume is not mounted."""
     if not parent.is_dir():
         parent.mkdir(mode=0o750, exist_ok=True)
         keep(parent.parent)

@@ -59,7 +59,7 @@ def pushed(push: int) -> Finish:
 
 @job_task(MEASURE)
 def measure(repository: int) -> Finish:
-    """Size and number of commits, as they are now: of two at once the later end is as good as the other."""
+    """Updates the size and commit count. If two runs overlap, either result is acceptable."""
     found = Repository.objects.filter(pk=repository).first()
     if found is None:
         return lambda: "the repository is gone"
@@ -100,7 +100,7 @@ def statistics_work() -> Finish:
         row, _ = Statistics.objects.select_for_update().get_or_create(
             pk=1, defaults={"counted": counted_at, **counts}
         )
-        # Two countings may end in the other order than they began: the later one stays.
+        # Two counts may finish out of order. Keep the one that started later.
         if row.counted <= counted_at:
             Statistics.objects.filter(pk=1).update(counted=counted_at, **counts)
         return f"{counts['repositories']} repositories of {counts['owners']} accounts"
@@ -129,6 +129,6 @@ if settings.LAB:
 
     @job_task(LAB_WORK)
     def lab_work(seconds: float = 0) -> Finish:
-        """What the tests of the cluster need: a task that takes as long as they say."""
+        """A task of a given duration, for the cluster's tests."""
         time.sleep(seconds)
         return lambda: f"worked for {seconds} s on {settings.NODE_NAME} with {settings.RELEASE_ID}"

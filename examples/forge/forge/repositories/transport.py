@@ -1,7 +1,7 @@
 """Git and Mercurial over HTTPS: /git/OWNER/NAME.git/... and /hg/OWNER/NAME.
 
-Both have a beginning of their own in the address, so that load balancers can give each its own pool. What is
-not exactly one of the requests that clients make is refused before anything is started.
+Each has its own path prefix, so that load balancers can route them to separate pools. Requests that real
+clients do not make are rejected before any program starts.
 """
 
 import logging
@@ -34,7 +34,7 @@ View = Callable[..., HttpResponse]
 
 
 def words(text: str, status: int) -> HttpResponse:
-    """Clients show a refusal's text as it is."""
+    """Returns a plain text error, which clients show unchanged."""
     response = HttpResponse(f"{text}\n", status=status, content_type="text/plain; charset=utf-8")
     response["Cache-Control"] = "no-store"
     if status == 401:
@@ -53,9 +53,9 @@ def for_clients(view: View) -> View:
             return view(request, account, *arguments)
         except clients.WrongError:
             log.warning("sign-in refused", extra={"client": client_address(request)})
-            return words("This name and password or token do not belong together.", 401)
+            return words("The name, password or token is wrong.", 401)
         except clients.TooManyError:
-            return words("Too many wrong passwords from there. Wait a minute.", 429)
+            return words("Too many failed sign-ins. Wait a minute.", 429)
         except Refused as refusal:
             return words(str(refusal), refusal.status)
         except volumes.Unavailable as error:
@@ -70,7 +70,7 @@ def for_clients(view: View) -> View:
 
 
 def location_for(account: Account | None, path: str, kind: str, *, write: bool) -> Location:
-    """Who has not said who they are is asked; what is there for nobody is not told before."""
+    """Returns the location. An anonymous push gets 401 before it learns whether the repository exists."""
     if write and account is None:
         raise Refused("Sign in to push: your name, and your token or password.", 401)
     found = access.find(account, path, kind, write)
@@ -166,7 +166,7 @@ def hg(request: HttpRequest, account: Account | None, path: str) -> HttpResponse
 
 
 def _hg_environ(request: HttpRequest, account: Account | None) -> dict[str, str]:
-    """What hgweb looks at, each as it came or as it must be; a client's other headers do not reach it."""
+    """Returns the WSGI variables that hgweb needs. The client's other headers are dropped."""
     chosen = {name: request.META[name] for name in request.META if HG_HEADER.fullmatch(name)}
     for name in ("CONTENT_TYPE", "CONTENT_LENGTH", "HTTP_ACCEPT", "QUERY_STRING"):
         chosen[name] = request.META.get(name, "")

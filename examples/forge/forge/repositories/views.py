@@ -50,7 +50,7 @@ def show(request: HttpRequest, owner: str, name: str) -> HttpResponse:
                     "revision": reader.id,
                 }
     except (volumes.Unavailable, browse.NothingError) as error:
-        # What the database knows is shown all the same.
+        # Still show the details from the database.
         return render(
             request, "repository.html", {**context, "away": str(error) or "Load the page again."}, status=503
         )
@@ -129,7 +129,7 @@ def activity(request: HttpRequest) -> HttpResponse:
 @login_required
 @require_http_methods(["GET", "POST"])
 def create(request: HttpRequest) -> HttpResponse:
-    # Not `request.POST or None`: an empty form that was sent is a mistake to explain, too.
+    # Not `request.POST or None`: an empty submitted form must show its errors too.
     data = request.POST if request.method == "POST" else None
     form = RepositoryForm(data, owner=request.user, initial={"kind": Repository.Kind.GIT})
     if form.is_valid():
@@ -138,6 +138,6 @@ def create(request: HttpRequest) -> HttpResponse:
             log.info(
                 "repository made", extra={"repository": str(repository), "client": client_address(request)}
             )
-            messages.success(request, f"{repository} is there.")
+            messages.success(request, f"{repository} was created.")
             return redirect(repository)
     return render(request, "repository_new.html", {"form": form}, status=400 if form.errors else 200)

@@ -1,8 +1,8 @@
-"""The volumes that repositories live on: which there are, how they are, and how many requests each may hold.
+"""Repository volumes: their configuration, health and request limits.
 
-A filer that is gone does not refuse, it is silent: whoever looks at a file of it waits. So nothing in this
-process looks at a volume, except for the volume's own check, which has a thread to lose. Programs do the work
-(git, hg), and no volume gets so many of a process's threads that the others have none.
+Access to a dead filer blocks instead of failing. So in this process only the volume's health check touches
+it, in a separate thread. Child processes (git, hg) do the work, and no volume can use up the threads that the
+others need.
 """
 
 import os
@@ -15,22 +15,22 @@ from django.conf import settings
 from forge import health
 
 GIGABYTE = 10**9
-# Relative to a volume. The filer's file system has it; the bare directory under a missing mount has not.
+# Relative to a volume. It exists on the filer's file system, but not in an empty mount point.
 REPOSITORIES = "repositories"
-# A volume that is silent may come back any moment: what is admitted waits this long for it.
+# An admitted request waits this long for an unresponsive volume to recover.
 PATIENCE_SECONDS = 25.0
-# For a place among the requests of a volume that is well.
+# The wait for a free slot on a healthy volume.
 QUEUE_SECONDS = 5.0
 # A volume takes new repositories until this part of its inodes is used: the rest is for pushes.
 MOST_INODES = 0.9
 
 
-# The number of holders of any volume.
+# Guards the `holders` count of all volumes.
 _changed = threading.Condition()
 
 
 class Unavailable(Exception):
-    """The volume cannot do it now; the words are for the user."""
+    """The volume is unavailable. The message is shown to the user."""
 
 
 @dataclass
@@ -50,11 +50,11 @@ class Volume:
         return f"{self.path}/{REPOSITORIES}"
 
     def directory(self, pk: int) -> str:
-        """Of the repository with this number. Numbers only: no name that a user chose becomes a path."""
+        """Returns a repository's directory. It uses only the ID, so no user input becomes a path."""
         return f"{self.repositories}/{pk % 100:02}/{pk}"
 
     def probe(self) -> str:
-        """The check's: it may never come back."""
+        """Checks the volume and updates its usage. May block forever."""
         if not os.path.isdir(self.repositories):
             if not os.path.ismount(self.path):
                 raise OSError(f"{self.path} is not mounted: it has no {REPOSITORIES}/")
@@ -74,7 +74,7 @@ class Volume:
 
     @property
     def has_room(self) -> bool:
-        """For another repository."""
+        """Whether another repository fits."""
         return self.room_bytes > 0 and self.used_inodes <= MOST_INODES * self.inodes
 
     def is_known_to_fail(self) -> bool:
@@ -82,7 +82,7 @@ class Volume:
         return check is not None and check.is_known_to_fail()
 
     def enter(self) -> "Place":
-        """For as long as a request uses the volume. Raises Unavailable."""
+        """Takes a slot, to hold while a request uses the volume. Raises Unavailable."""
         with _changed:
             patience = 0 if self.is_known_to_fail() else QUEUE_SECONDS
             if not _changed.wait_for(self._has_place, patience):
@@ -94,11 +94,11 @@ class Volume:
             if time.monotonic() > limit:
                 place.leave()
                 raise Unavailable(f"Volume {self.id} does not answer. Nothing is lost; try again later.")
-            time.sleep(0.2)  # between two looks at the check's result
+            time.sleep(0.2)  # poll interval
         return place
 
     def _has_place(self) -> bool:
-        """One of its own, and one of all volumes': there may be more volumes than threads."""
+        """Checks this volume's limit and the total limit, because there may be more volumes than threads."""
         held = sum(volume.holders for volume in mounted())
         return self.holders < places() and held < max(1, settings.POOL_THREADS - 1)
 
@@ -109,7 +109,7 @@ class Volume:
 
 
 class Place:
-    """One of a volume's places; given back once, by whoever comes first."""
+    """A request slot on a volume. Only the first `leave` releases it."""
 
     def __init__(self, volume: Volume) -> None:
         self._volume: Volume | None = volume
@@ -127,7 +127,7 @@ class Place:
 
 
 def places() -> int:
-    """Of one volume, in this process: all volumes may hang, and one thread is left."""
+    """Returns the slots per volume in this process. One thread stays free even if all volumes hang."""
     return max(1, (settings.POOL_THREADS - 1) // max(1, len(mounted())))
 
 
@@ -147,7 +147,7 @@ def get(volume_id: str) -> Volume:
 
 
 def with_room(besides: str = "") -> Volume | None:
-    """The one for another repository: of those that answer, the one with the most room under its quota."""
+    """Returns the healthy, active volume with the most free quota, or None."""
     for volume in mounted():
         if volume.state == "active" and not volume.seen_at:
             _first_look(volume)
@@ -171,14 +171,14 @@ def _first_look(volume: Volume) -> None:
 
 
 def check_of(volume: Volume) -> health.Check | None:
-    # It imports this module, and registers the checks: a command of its own might never have.
+    # Imported late because it imports this module. A management command may not have loaded it yet.
     from forge import checks  # noqa: F401 - registers the check of each volume
 
     return next((check for check in health.registry if check.name == f"volume {volume.id}"), None)
 
 
 def _all() -> dict[str, Volume]:
-    """Kept while the settings are the same ones: tests change them."""
+    """Returns the volumes, cached until the settings change, as they do in tests."""
     global _known
     if _known[0] is not settings.VOLUMES:
         _known = (

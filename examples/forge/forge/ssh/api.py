@@ -1,4 +1,4 @@
-"""SSH keys in the JSON API: an account's own, by its token."""
+"""SSH keys in the JSON API. A token gives access to its account's keys only."""
 
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt

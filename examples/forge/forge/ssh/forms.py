@@ -6,17 +6,17 @@ from forge.ssh.keys import LONGEST_TEXT, PublicKey, Refused, parse
 from forge.ssh.models import SshKey
 
 KEYS_PER_ACCOUNT = 50
-# Whose it is stays unsaid: a public key is no secret, and must not tell strangers who has an account here.
-TAKEN = "This key is in use here already. Each account needs a key of its own: make one with ssh-keygen."
+# Does not name the owner: a public key is not secret, and must not reveal who has an account here.
+TAKEN = "This key is in use here already. Each account needs its own key: make one with ssh-keygen."
 
 
 class SshKeyForm(forms.Form):
-    """The one way in: the page and the API both validate and save through it."""
+    """Validates and saves a key, for both the page and the API."""
 
     title = forms.CharField(
         max_length=60,
         required=False,
-        help_text="What you will know it by, for example the computer's name. Empty: the key's own comment.",
+        help_text="A name for the key, for example the computer's name. Default: the key's comment.",
         error_messages={
             "max_length": "The title has %(show_value)d characters; %(limit_value)d is the most."
         },

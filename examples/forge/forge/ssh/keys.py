@@ -1,7 +1,7 @@
-"""Public keys as people paste them: read strictly, to the last byte, before anything is kept.
+"""Parses pasted public keys strictly, to the last byte, before they are stored.
 
-sshd reads a key again from what is kept, in a file of one line for each; so nothing may be in it that begins
-a second line, an option or another key.
+sshd reads stored keys in a format with one key per line. So a key must not contain a second line, an option
+or another key.
 """
 
 import base64
@@ -18,7 +18,7 @@ SK_APPLICATION = re.compile(rb"ssh:[\x21-\x7e]{0,64}")
 
 
 class Refused(ValueError):
-    """The words are for the person who pasted it."""
+    """The key is invalid. The message is shown to the user."""
 
 
 @dataclass(frozen=True)
@@ -39,8 +39,8 @@ def parse(text: str) -> PublicKey:
         raise Refused("This is longer than any public key. Paste the one line of the file that ends in .pub.")
     if "PRIVATE KEY" in text:
         raise Refused(
-            "This is a private key: who has seen it can be you. Make a new pair with ssh-keygen, and paste "
-            "the file that ends in .pub."
+            "This is a private key: anyone who has it can sign in as you. Make a new pair with ssh-keygen, "
+            "and paste the file that ends in .pub."
         )
     if not text.isprintable():
         raise Refused("A public key is one line. Paste the one line of the file that ends in .pub.")
@@ -82,7 +82,7 @@ class Reader:
         return part
 
     def number(self) -> int:
-        """A positive one in its shortest form."""
+        """Reads a positive integer in its shortest encoding."""
         part = self.text()
         if not part or part[0] & 0x80 or (part[0] == 0 and (len(part) == 1 or not part[1] & 0x80)):
             raise self.damaged()
@@ -110,7 +110,7 @@ def rsa(reader: Reader) -> None:
     exponent, modulus = reader.number(), reader.number()
     if modulus.bit_length() not in RSA_BITS:
         raise Refused(
-            f"This RSA key has {modulus.bit_length()} bits, and {RSA_BITS.start} is the least. Make a new "
+            f"This RSA key has {modulus.bit_length()} bits, and {RSA_BITS.start} is the minimum. Make a new "
             "pair: ssh-keygen -t ed25519."
         )
     if exponent < 3 or exponent % 2 == 0 or exponent.bit_length() > 64:
@@ -118,7 +118,7 @@ def rsa(reader: Reader) -> None:
 
 
 def with_token(read: Callable[[Reader], None]) -> Callable[[Reader], None]:
-    """The key of a security token: the key itself, and what it is for."""
+    """Returns a reader for a security token's key: the key, then its application string."""
 
     def read_both(reader: Reader) -> None:
         read(reader)
@@ -128,8 +128,8 @@ def with_token(read: Callable[[Reader], None]) -> Callable[[Reader], None]:
     return read_both
 
 
-# The one list of what may be a key here; the role's sshd takes the same kinds. DSA is broken, and a
-# certificate would be trusted by somebody else's word.
+# The accepted key types; the role's sshd accepts the same. DSA is insecure, and a certificate would mean
+# trusting a third party.
 READERS: dict[str, Callable[[Reader], None]] = {
     "ssh-ed25519": ed25519,
     "sk-ssh-ed25519@openssh.com": with_token(ed25519),

@@ -3,7 +3,7 @@ from django.db import models
 
 
 class SshKey(models.Model):
-    """A public key of an account. One key is one account's: who signs in with it is known by it alone."""
+    """An account's public key. It is unique, because the key alone identifies the user."""
 
     account = models.ForeignKey(settings.AUTH_USER_MODEL, on_delete=models.CASCADE, related_name="ssh_keys")
     title = models.CharField(max_length=60)

@@ -1,8 +1,8 @@
-"""Answers this node's sshd, and the sessions that it starts: whose key is this, and what may be run with it?
+"""Looks up keys for this node's sshd, and authorizes the commands of its sessions.
 
-It listens on a unix socket. systemd holds the socket, and the instances of two releases may have it at once:
-one that is not current accepts nothing. A question is one line of JSON, and so is its answer; the kernel says
-who asks. Sessions are no children of this process, so it may end at any moment between two questions.
+It listens on a Unix socket that systemd holds. Two releases may share the socket, but only the current one
+accepts connections. Requests and responses are single lines of JSON, and the kernel identifies the caller.
+Sessions are not children of this process, so it can exit between any two requests.
 """
 
 import json
@@ -36,17 +36,17 @@ Answer = dict[str, object]
 
 
 class Misfit(ValueError):
-    """A question that the node's own programs never ask."""
+    """An invalid request, which the node's own programs never send."""
 
 
 def whose(question: Question) -> Answer:
-    """For AuthorizedKeysCommand: the key itself, as it was given, for sshd to compare."""
+    """Returns the stored key for AuthorizedKeysCommand, so that sshd can compare it."""
     found = SshKey.objects.filter(fingerprint=text(question, "fingerprint"), account__is_active=True).first()
     return {"id": found.pk, "algorithm": found.algorithm, "blob": found.blob} if found else {}
 
 
 def may(question: Question) -> Answer:
-    """For a session: what to start for this key's account, or words."""
+    """Returns the command that a session may run with this key, or the reason to refuse or wait."""
     key = (
         SshKey.objects.select_related("account")
         .filter(pk=number(question, "key"), account__is_active=True)
@@ -71,7 +71,7 @@ def may(question: Question) -> Answer:
 
 
 def pushed(question: Question) -> Answer:
-    """What a hook of the session's git or hg asks, word for word."""
+    """Handles a request that the session forwards unchanged from a git or hg hook."""
     push = sessions.SessionPush.resumed(number(question, "push"))
     if push is None:
         return {"ok": False, "words": "This push was given up. Push again."}
@@ -108,12 +108,12 @@ QUESTIONS: dict[str, Callable[[Question], Answer]] = {
     "pushed": pushed,
     "ended": ended,
 }
-# A push is begun by `run`, which looks where it reads.
+# A standby can serve these. `run` also starts pushes, but first checks that it uses the primary.
 READS = ("key", "run")
 
 
 def rights(keys_user: str) -> dict[int, set[str]]:
-    """Which questions a process of which user may ask. Sessions run as this process does."""
+    """Returns the allowed requests per user ID. Sessions run as the same user as this process."""
     return {pwd.getpwnam(keys_user).pw_uid: {"key"}, os.getuid(): set(QUESTIONS)}
 
 
@@ -131,11 +131,11 @@ class Server:
         self.is_current = is_current
         self.stopping = stopping
         self.pool = ThreadPoolExecutor(threads, thread_name_prefix="question")
-        # Who comes while all threads are busy waits in the kernel; another release's instance may take them.
+        # While all threads are busy, connections wait in the backlog, where another release can accept them.
         self.free = threading.Semaphore(threads)
 
     def run(self) -> None:
-        """Until it is told to stop; what was accepted is answered first."""
+        """Serves until `stopping` is set, then finishes the accepted requests."""
         self.listener.setblocking(False)
         with self.pool, selectors.DefaultSelector() as selector:
             while not self.is_current():
@@ -168,7 +168,7 @@ class Server:
         except OSError as error:
             log.warning("a question was not answered: %s", error)
         except Exception:
-            # The one who asked sees the connection end, and refuses; the others must not suffer for it.
+            # The caller sees the connection close and refuses access. Other requests must continue.
             log.exception("a question was not answered")
         finally:
             self.free.release()
@@ -193,7 +193,7 @@ class Server:
 
 
 def peer(connection: socket.socket) -> int:
-    """The user at the other end, as the kernel knows him."""
+    """Returns the peer's user ID, as the kernel reports it."""
     _, user, _ = struct.unpack(
         "3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
     )
@@ -204,11 +204,11 @@ def read(connection: socket.socket) -> Question:
     with connection.makefile("rb") as lines:
         line = lines.readline(LONGEST_QUESTION)
     if not line.endswith(b"\n"):
-        raise Misfit("it has no end")
+        raise Misfit("it is truncated or too long")
     try:
         question = json.loads(line)
     except (ValueError, RecursionError):
-        raise Misfit("it is no JSON") from None
+        raise Misfit("it is not JSON") from None
     if not isinstance(question, dict):
-        raise Misfit("it is no object")
+        raise Misfit("it is not an object")
     return question

@@ -1,7 +1,7 @@
-"""What a session over SSH may run, and what becomes of a push that it carries.
+"""Authorizes the commands of SSH sessions and tracks their pushes.
 
-A session is a process of its own, which outlives releases: what this service knows of it is in the row of its
-push, and any release's instance can go on with it.
+A session is a separate process that outlives releases. All its state is in its push's row, so any release can
+continue it.
 """
 
 import logging
@@ -20,23 +20,23 @@ log = logging.getLogger("forge.ssh")
 
 
 class Wait(Exception):
-    """Not now, and very soon perhaps: the session asks again for a while, and says these words in the end."""
+    """A temporary refusal. The session retries for a while, then shows this message."""
 
 
 @dataclass(frozen=True)
 class Run:
-    """What a session starts, exactly."""
+    """The exact command that a session runs."""
 
     arguments: Sequence[str]
     environment: dict[str, str]
-    # Sessions on one volume have a bounded number of places, so that a dead filer cannot fill a node.
+    # Sessions per volume are limited, so that a dead filer cannot fill a node.
     volume: str
     # The push that was begun; None for a session that cannot write.
     push: int | None = field(default=None)
 
 
 class SessionPush(Recorder):
-    """Held by the session's processes instead of this one."""
+    """A push held by the session's processes instead of this one."""
 
     def try_begin(self, processes: Sequence[int]) -> int:
         """Raises Wait while a move keeps the repository read-only, and while the database has no primary."""
@@ -65,7 +65,7 @@ class SessionPush(Recorder):
 
     @property
     def number(self) -> int:
-        """Another one than it was resumed by, when one session of Mercurial pushes a second time."""
+        """The push's ID. It changes when a Mercurial session pushes a second time."""
         return int(self._push.pk)
 
 
@@ -75,7 +75,7 @@ def holder(processes: Sequence[int]) -> str:
 
 
 def begin(account: Account, command: str, processes: Sequence[int]) -> Run:
-    """Raises access.Refused with words for the person at the other end, or Wait."""
+    """Returns the command to run. Raises Wait, or access.Refused with a message for the user."""
     if not command:
         raise access.Refused(
             f"You are signed in as {account.username}. There is no shell here: clone, fetch and push with "
@@ -90,7 +90,7 @@ def begin(account: Account, command: str, processes: Sequence[int]) -> Run:
 
 
 def look_at(volume: str) -> None:
-    """A filer that is gone is silent: whoever comes waits at the session's own cost, and not in a program."""
+    """Raises Wait if the volume is down, so that the session waits instead of a blocked git or hg."""
     found = volumes.get(volume)
     check = volumes.check_of(found)
     if check is not None:
@@ -109,7 +109,7 @@ def _git(location: access.Location, account: Account, processes: Sequence[int], 
 
 
 def _hg(location: access.Location, account: Account, processes: Sequence[int]) -> Run:
-    """One command reads and writes: what it will be is not known yet. While no push may begin, it reads."""
+    """Mercurial reads and writes with the same command. The session is read-only if no push can start."""
     push = None
     if location.writable:
         try:

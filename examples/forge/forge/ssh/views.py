@@ -21,7 +21,7 @@ def keys(request: HttpRequest) -> HttpResponse:
     made = form.save_unless_taken() if form.is_valid() else None
     if made:
         told(request, made, "SSH key added")
-        messages.success(request, f"The key {made.title} is there.")
+        messages.success(request, f"The key {made.title} was added.")
         return redirect("ssh-keys")
     shown = {"form": form, "keys": SshKey.objects.filter(account=request.user)}
     return render(request, "ssh_keys.html", shown, status=400 if form.errors else 200)
@@ -33,7 +33,7 @@ def remove(request: HttpRequest, key: int) -> HttpResponse:
     found = get_object_or_404(SshKey, account=request.user, id=key)
     told(request, found, "SSH key removed")
     found.delete()
-    messages.success(request, f"The key {found.title} is gone. Nobody can sign in with it from now on.")
+    messages.success(request, f"The key {found.title} was removed and can no longer be used to sign in.")
     return redirect("ssh-keys")
 
 

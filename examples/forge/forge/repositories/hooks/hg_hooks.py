@@ -1,4 +1,4 @@
-"""Mercurial's hooks, in its own process: as pre-receive and post-receive do for Git.
+"""Mercurial's in-process hooks, the equivalent of Git's pre-receive and post-receive.
 
 `line` is set by hg_server.py, whose connection already leads to the process that serves the push; under
 `hg serve --stdio` (SSH) FORGE_PUSH names a socket.
@@ -29,10 +29,12 @@ class Kept:
 
 
 def _keep_journals():
-    """Mercurial writes down how long a file is before it appends to it, but leaves that in the host's memory.
+    """Makes Mercurial sync its transaction journals.
 
-    Over NFS what it appends is on the filer once that file is closed; the journal, which is open, is not. A
-    host that died in mid-push left an empty one: nothing was taken back, and the next push came out of place.
+    Mercurial journals a file's length before appending to it, but does not sync the journal. Over NFS,
+    appended data reaches the filer when the file is closed, while the open journal does not. A host that dies
+    during a push would leave an empty journal. Nothing would be rolled back, and the next push would write at
+    the wrong offset.
     """
     made = transaction.transaction.__init__
     if hasattr(made, "keeps"):  # Mercurial loads this file once for each hook
@@ -58,13 +60,13 @@ def _ask(event, changes):
 
 
 def _changes(more):
-    """The changesets that come in, by the last one of them."""
+    """Returns the incoming changesets, identified by the last one."""
     last = more.get("node_last") or more.get("node")
     return [["changesets", "", last.decode()]] if last else []
 
 
 def _allowed(ui, event, changes):
-    """What the hook returns: true refuses."""
+    """Returns the hook's result: True rejects the transaction."""
     try:
         answer = _ask(event, changes)
     except (OSError, ValueError):
@@ -75,13 +77,13 @@ def _allowed(ui, event, changes):
 
 
 def begin(ui, repo, **_more):
-    """Before a transaction opens: from there on files of the repository grow."""
+    """Runs before a transaction opens and starts appending to the repository's files."""
     _keep_journals()
     return _allowed(ui, "open", [])
 
 
 def bookmark(ui, repo, bookmark=b"", node=b"", oldnode=b"", **_more):
-    """Comes once for each bookmark that moves, before the transaction closes."""
+    """Runs once for each bookmark that moves, before the transaction closes."""
     return _allowed(ui, "prepare", [[bookmark.decode("utf-8", "replace"), oldnode.decode(), node.decode()]])
 
 
@@ -90,7 +92,7 @@ def prepare(ui, repo, **more):
 
 
 def done(ui, repo, **_more):
-    """The transaction has closed, and its answer is not written yet."""
+    """Runs after the transaction closes and before the response is written."""
     try:
         answer = _ask("done", [])
     except (OSError, ValueError):

@@ -1,7 +1,7 @@
-"""`hg serve --stdio` for one repository, with settings of ours, in JSON: `hg_serve.py DIRECTORY SETTINGS`.
+"""Runs `hg serve --stdio` with settings given as JSON: `hg_serve.py DIRECTORY SETTINGS`.
 
-hg itself refuses to be started so with any other option, and a file of settings that was not there would be
-passed over in silence, with the hooks in it.
+hg rejects any other option with that command. A configuration file is unsafe: if it were missing, hg would
+silently run without the hooks.
 """
 
 import json

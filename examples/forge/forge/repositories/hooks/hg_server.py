@@ -1,12 +1,12 @@
-"""Mercurial's side of HTTP: a process that has loaded Mercurial once, and a child of it for each request.
+"""Serves Mercurial's HTTP protocol: loads Mercurial once and forks a child for each request.
 
-A push is a dozen requests, and to start hg for each would cost more than all its work. Children share what is
-loaded, end with their request, and take nothing with them when they crash. `hg_server.py SOCKET`: it ends
-when its standard input does, that is, with the process that started it.
+A push makes a dozen requests, and starting hg for each would cost more than the work itself. Children share
+the loaded modules and exit after their request; a crash affects no other request. Usage: `hg_server.py
+SOCKET`. It exits when its standard input closes, that is, with its parent.
 
-A connection is one request. First a line of JSON; then frames both ways, a letter and a length before each:
-to the child B (a piece of the body, none: its end) and A (the answer to a hook's question); from it P (its
-process number), H (a question), S (status and headers), O (a piece of the answer) and E (the end).
+Each connection carries one request: a line of JSON, then frames that start with a letter and a length.
+To the child: B (body chunk; empty at the end) and A (answer to a hook).
+From the child: P (its PID), H (hook request), S (status and headers), O (response chunk) and E (end).
 """
 
 import contextlib
@@ -37,7 +37,7 @@ class Line:
     def __init__(self, connection):
         self.connection = connection
         self.reader = connection.makefile("rb", buffering=PIECE)
-        self.body_frames = []  # that came while an answer was waited for
+        self.body_frames = []  # received while waiting for the answer to a hook
 
     def send(self, kind, data=b""):
         self.connection.sendall(FRAME.pack(kind, len(data)) + data)
@@ -67,7 +67,7 @@ class Line:
 
 
 class Body:
-    """wsgi.input: what hgweb reads of it, and no more."""
+    """The part of wsgi.input that hgweb uses."""
 
     def __init__(self, line):
         self.line = line
@@ -145,7 +145,7 @@ def child(connection):
         answer(line, head)
         code = 0
     except (EOFError, OSError):
-        pass  # the client is gone: Mercurial has taken its transaction back by now
+        pass  # the client disconnected, and Mercurial has already rolled back
     except Exception as error:
         print(f"hg_server: {type(error).__name__}: {error}", file=sys.stderr, flush=True)
     finally:
@@ -155,19 +155,19 @@ def child(connection):
 
 
 def warm():
-    """What each request needs, loaded once."""
+    """Preloads the modules that every request needs."""
     import hgdemandimport
 
     hgdemandimport.disable()
     for name in WARM:
-        # Versions of Mercurial differ in these; what is not there is not needed either.
+        # The modules differ between Mercurial versions. A missing one is not needed.
         with contextlib.suppress(ImportError):
             importlib.import_module(f"mercurial.{name}")
 
 
 def main(path):
     warm()
-    # A child that has ended needs nobody to wait for it.
+    # Let the kernel reap the children.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     listener.bind(path)

@@ -1,6 +1,6 @@
-"""Makes an empty repository: `new_repository.py git|hg DIRECTORY`. It is there whole, or it is not there.
+"""Creates an empty repository atomically: `new_repository.py git|hg DIRECTORY`.
 
-A directory of this number that nobody's row names is what a crash left; it is put aside, never over-written.
+An existing directory with this ID has no row and was left by a crash. It is renamed, never overwritten.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ def keep(path):
 
 kind, directory = sys.argv[1:]
 parent = os.path.dirname(directory)
-# The volume's own directory is not made here: under a missing mount there is none.
+# Do not create the volume's top directory: its absence means that the mount is missing.
 with contextlib.suppress(FileExistsError):
     os.mkdir(parent, 0o750)
 beside = f"{directory}.new-{os.getpid()}"

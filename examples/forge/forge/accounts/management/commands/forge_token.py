@@ -4,7 +4,7 @@ from forge.accounts.models import Account, ApiToken
 
 
 class Command(BaseCommand):
-    help = "Make a new API token for an account (the old one ends) and print it, alone, on standard output."
+    help = "Create an API token for an account, revoke the old one, and print only the new token."
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("name")

@@ -19,7 +19,7 @@ FLUSH_SECONDS = 2.0
 
 class Command(BaseCommand):
     help = (
-        "The scheduler, and the outbox's second chance. Runs on every worker node: all of them flush the "
+        "Run the scheduler and retry unsent jobs. Runs on every worker node: all of them flush the "
         "outbox, and the one that holds the lease in etcd also writes the runs that are due."
     )
 
@@ -56,7 +56,7 @@ class Command(BaseCommand):
         while not stopping.wait(LOOK_SECONDS):
             for thread in threads:
                 if not thread.is_alive():
-                    raise CommandError(f"the thread {thread.name} has ended; systemd starts all of it again")
+                    raise CommandError(f"the thread {thread.name} has ended; systemd restarts the service")
             close_old_connections()
             if lease.answered and not ready:
                 ready = True
@@ -71,18 +71,18 @@ class Command(BaseCommand):
 
 
 def act(entries: list[schedule.Entry], token: int) -> str:
-    """What the database refused, if it did."""
+    """Writes the due runs. Returns the reason if the fence refused them, else an empty string."""
     try:
         for job in beat.act(entries, token, settings.NODE_NAME):
             log.info("run is due", extra={"job": job.key})
     except beat.Fenced as error:
-        # Either this process slept past its lease, and the lease is gone at the next look; or etcd was made
-        # anew and counts from one again, which an operator has to know.
+        # Either this process was paused past its lease, which the next check detects, or etcd was rebuilt and
+        # its revisions restarted at one. The second case needs an operator.
         log.warning("%s; if that scheduler is gone for good, lower the row in jobs_fence", error)
-        time.sleep(1)  # the refusal is no faster to be answered by asking again at once
+        time.sleep(1)  # an immediate retry would be refused too
         return f"refused: {error}"
     except (DatabaseError, InterfaceError) as error:
-        log.warning("the database does not take the runs that are due: %s", " ".join(str(error).split()))
+        log.warning("cannot write the due runs to the database: %s", " ".join(str(error).split()))
     return ""
 
 

@@ -29,5 +29,5 @@ class Command(BaseCommand):
                     LAB_WORK, f"{options['prefix']} {number}", options["queue"], seconds=options["seconds"]
                 )
             slowest = max(slowest, time.monotonic() - began)
-            time.sleep(options["pause"])  # the stream's pace
+            time.sleep(options["pause"])  # sets the rate of jobs
         self.stdout.write(f"{options['number']} jobs, slowest {slowest:.2f} s")

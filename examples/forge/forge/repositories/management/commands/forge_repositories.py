@@ -14,30 +14,30 @@ from forge.repositories import access, cleaning, moves, volumes
 from forge.repositories.models import Move, Repository
 
 MOST_PARALLEL = 8
-# A small write on a filer that is well takes milliseconds.
+# A small write on a healthy filer takes milliseconds.
 DEADLINE_SECONDS = 5.0
 
 
 class Command(BaseCommand):
     help = (
-        "Where repositories are, and their moves between volumes. `bulkhead repos.move` calls it. "
-        "Each answer is a line of JSON, written when the repository is done."
+        "List repositories and move them between volumes. `bulkhead repos.move` calls it. "
+        "Each result is a line of JSON, written when the repository is done."
     )
 
     def add_arguments(self, parser: CommandParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         actions.add_parser("measure", help="use and speed of each volume, as this node sees them")
-        action = actions.add_parser("list", help="repositories of a volume, and what is kept or moving")
+        action = actions.add_parser("list", help="list repositories, old copies and moves in progress")
         action.add_argument("--volume", default="")
         action.add_argument("names", nargs="*", metavar="OWNER/NAME")
         action = actions.add_parser("move", help="move repositories, several at once")
-        action.add_argument("--to", default="", help="without it: the volume with the most room")
-        action.add_argument("--revision", type=int, required=True, help="of the environment's lock")
+        action.add_argument("--to", default="", help="default: the volume with the most free space")
+        action.add_argument("--revision", type=int, required=True, help="revision of the environment's lock")
         action.add_argument("--parallel", type=int, default=2)
         action.add_argument("names", nargs="+", metavar="OWNER/NAME")
         action = actions.add_parser("confirm", help="remove the old copies that a volume keeps")
         action.add_argument("--volume", required=True)
-        action = actions.add_parser("settle", help="end what a host held that will never write again")
+        action = actions.add_parser("settle", help="release the locks of a host that is permanently gone")
         action.add_argument("--gone", action="append", required=True, metavar="HOST")
         action.add_argument("names", nargs="+", metavar="OWNER/NAME")
 
@@ -85,7 +85,7 @@ class Command(BaseCommand):
         }
         self.stdout.write(json.dumps(answer))
         self.stdout.flush()
-        # A thread that a dead filer holds would keep the interpreter from ending.
+        # A thread blocked on a dead filer would keep the interpreter from exiting.
         if any(thread.is_alive() for thread in threads.values()):
             os._exit(0)
 
@@ -140,7 +140,7 @@ class Command(BaseCommand):
             except moves.MoveError as error:
                 return {"name": str(repository), "ok": False, "words": str(error)}
             finally:
-                connections.close_all()  # this thread's
+                connections.close_all()  # only this thread's connections
 
         wanted = list(repositories)
         with ThreadPoolExecutor(max_workers=max(1, min(parallel, MOST_PARALLEL))) as pool:
@@ -148,7 +148,7 @@ class Command(BaseCommand):
                 for done in as_completed([pool.submit(one, repository) for repository in wanted]):
                     self.say(**done.result())
             except BrokenPipeError:
-                # Who asked is gone. What has not begun is left to the operation that comes next.
+                # The caller is gone. Leave the remaining repositories to the next operation.
                 pool.shutdown(cancel_futures=True)
                 raise
 
@@ -165,7 +165,7 @@ class Command(BaseCommand):
     def roomiest(self, source: str) -> str:
         found = volumes.with_room(besides=source)
         if found is None:
-            raise moves.MoveError(f"no other volume than {source} has room")
+            raise moves.MoveError(f"no volume other than {source} has room")
         return found.id
 
 
@@ -173,7 +173,7 @@ def measure(volume: volumes.Volume, measured: dict[str, dict[str, object]]) -> N
     path = f"{volume.repositories}/.latency-{settings.NODE_NAME}-{os.getpid()}"
     try:
         volume.probe()
-        milliseconds = None  # of a volume that is only read
+        milliseconds = None  # stays None for a read-only volume
         if volume.state == "active":
             began = time.monotonic()
             with open(path, "wb") as file:

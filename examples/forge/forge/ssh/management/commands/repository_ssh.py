@@ -20,8 +20,8 @@ AGAIN_SECONDS = 1.0
 
 class Command(BaseCommand):
     help = (
-        "Answers this node's sshd, on the socket that systemd hands over: whose a key is, and what may be "
-        "run with it. Role repository_ssh starts it."
+        "Answers this node's sshd, on the socket that systemd hands over: looks up keys and authorizes "
+        "commands. Role repository_ssh starts it."
     )
 
     def handle(self, *args: object, **options: object) -> None:
@@ -43,7 +43,7 @@ class Command(BaseCommand):
             stopping,
         )
         wait_for_database(stopping)
-        connection.close()  # from here on each thread has its own, and this one would have none to ask
+        connection.close()  # each thread opens its own connection, and this one is no longer used
         notify(READY=1, STATUS="the database answers")
         server.run()
 
@@ -56,7 +56,7 @@ def is_current() -> bool:
 
 
 def wait_for_database(stopping: threading.Event) -> None:
-    """A release is ready when it can look a key up: one whose tables are not there yet never is."""
+    """Waits until keys can be looked up. A release whose tables are missing does not become ready."""
     told = ""
     while not stopping.is_set():
         try:
