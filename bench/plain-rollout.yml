@@ -1,7 +1,7 @@
 ---
-# What `fab deploy` is measured against (bench/deploy): the same rollout as an ordinary play. The archive is sent and
-# unpacked by the node's own program, so that both ways begin with the same; the switch is drain, stop, link, start,
-# wait for the port, enable.
+# The baseline for `fab deploy` in bench/deploy: the same rollout as an ordinary play. The node's release program
+# unpacks the archive, so that both methods start from the same state. The switch is: drain, stop, link, start, wait for
+# the port, enable.
 - name: Send and unpack everywhere, migrate once
   hosts: app_servers:workers
   gather_facts: false
@@ -28,7 +28,7 @@
       ansible.builtin.command:
         argv: [/usr/local/lib/bulkhead/release, migrate, "{{ rollout_release }}"]
       run_once: true
-      changed_when: true # whether it did anything is not told, and nothing here asks
+      changed_when: true # the program does not report changes, and nothing here depends on them
 
 - name: Switch the workers
   hosts: workers
@@ -39,7 +39,7 @@
       {{ (application.queues | map('regex_replace', '^', application.name ~ '-queue-') | list)
          + [application.name ~ '-beat'] }}
   tasks: &switch
-    - name: Look which release runs
+    - name: Find the running release
       ansible.builtin.stat:
         path: "/srv/{{ application.name }}/current"
         get_checksum: false
@@ -52,7 +52,7 @@
         enabled: false
       loop: "{{ rollout_units }}"
 
-    - name: Let current name the new release
+    - name: Point current to the new release
       ansible.builtin.file:
         src: "releases/{{ rollout_release }}"
         path: "/srv/{{ application.name }}/current"
