@@ -1,15 +1,15 @@
-"""For every test: one that stops a program as an operator would, and names that hold no password."""
+"""Shared pytest hooks: let tests stop programs with signals, and keep passwords out of test names."""
 
 import signal
 
 
 def pytest_configure() -> None:
-    """Under nohup, or behind a script's `&`, a run begins with these ignored, and so would what it starts."""
+    """Restores signals that nohup or a script's `&` ignores, because child processes would inherit that."""
     for number, handler in ((signal.SIGINT, signal.default_int_handler), (signal.SIGHUP, signal.SIG_DFL)):
         if signal.getsignal(number) is signal.SIG_IGN:
             signal.signal(number, handler)
 
 
 def pytest_make_parametrize_id(val: object, argname: str) -> str | None:
-    """A test's name is printed, with its parameters in it."""
+    """Hides a password parameter, because test names are printed with their parameters."""
     return argname if argname == "password" and val else None

@@ -1,1 +1,1 @@
-"""The lab's own programs; what a production cluster needs is not here."""
+"""Programs for the lab only. A production cluster needs none of them."""

@@ -1,7 +1,7 @@
 ---
-# Makes the nodes of whatever inventory it is given: the lab's, or a Molecule scenario's. A node that is there and
-# runs is left as it is, and costs no task; one that was stopped or frozen runs again. lab_name and lab_network come
-# from the inventory, BULKHEAD_STATE (a directory) from scripts/with-environment.
+# Creates the nodes of an inventory: the lab's, or a Molecule scenario's. Running nodes are skipped; stopped or frozen
+# ones are resumed. lab_name and lab_network come from the inventory, BULKHEAD_STATE (a directory) from
+# scripts/with-environment.
 - name: Prepare the keys, the secrets and the network
   hosts: localhost
   connection: local
@@ -16,7 +16,7 @@
     lab_images: >-
       {{ lab_hosts | map('extract', hostvars) | selectattr('lab_image', 'defined') | map(attribute='lab_image')
          | unique }}
-    # Asked anew each time that it is used.
+    # Evaluated on each use.
     lab_network_found: >-
       {{ lookup('ansible.builtin.pipe', 'podman network ls --format json') | from_json
          | selectattr('name', 'equalto', lab_name) }}
@@ -26,8 +26,8 @@
     lab_nodes_found: >-
       {{ lookup('ansible.builtin.pipe', 'podman ps --all --format json --filter name=^' ~ lab_name ~ '-') | from_json }}
   tasks:
-    # A state directory that is not there yet has no nodes: what carries its name is an earlier checkout's.
-    - name: See to what another checkout made
+    # Without a state directory, any nodes of this name belong to an earlier checkout.
+    - name: Handle leftovers of another checkout
       ansible.builtin.include_tasks: leftovers.yml
       vars:
         lab_owner: "{{ item.get('bulkhead.state', '') }}"
@@ -55,7 +55,7 @@
         creates: "{{ lab_state }}/nodes/{{ item }}"
       loop: "{{ lab_hosts | map('regex_replace', '^', lab_state ~ '/nodes/') | reject('exists') | map('basename') }}"
 
-    - name: Write the SSH configuration and what it trusts
+    - name: Write the SSH configuration and known hosts
       ansible.builtin.template:
         src: "{{ item.source }}"
         dest: "{{ lab_state }}/{{ item.name }}"
@@ -65,7 +65,7 @@
         - {source: ssh_config.j2, name: ssh_config}
         - {source: connection.yml.j2, name: inventory/group_vars/all/connection.yml}
 
-    - name: Make the secrets that are not there yet
+    - name: Generate missing secrets
       ansible.builtin.command:
         argv:
           - "{{ ansible_playbook_python }}"
@@ -77,7 +77,7 @@
       register: lab_secrets
       changed_when: "'made' in lab_secrets.stdout"
 
-    - name: See which nodes are there
+    - name: List the existing nodes
       ansible.builtin.command:
         cmd: podman ps --all --format json
       register: lab_containers
@@ -88,9 +88,9 @@
       ansible.builtin.command:
         argv: "{{ [playbook_dir ~ '/image/build'] + lab_images }}"
       when: lab_images | length > 0
-      changed_when: false  # images are no part of the environment
+      changed_when: false  # images are not part of the environment
 
-    # A kernel with cgroups version 1 gives them a budget, which is lost when this machine boots.
+    # With cgroups version 1, real-time processes need a budget, which a reboot resets.
     - name: Allow real-time processes on nodes
       ansible.builtin.shell:
         cmd: |
@@ -132,8 +132,8 @@
         mode: "0600"
       when: lab_realtime_test.rc | default(1) == 0
 
-    # It takes a second, and says in one line what a node that does not start would say in its container's log.
-    - name: See whether this machine can carry nodes with a kernel of their own
+    # Takes a second and gives a one-line error, which would otherwise be hidden in a failed container's log.
+    - name: Check that this machine can run nodes with separate kernels
       ansible.builtin.command:
         cmd: >-
           podman run --rm --privileged --network=none --systemd=false --tmpfs=/memory:exec,mode=0700,size=128m
@@ -158,8 +158,8 @@
       when: lab_network_found | length == 0
       changed_when: true
 
-    # Directories of this machine, which belong to the application's user: everything it runs on mounts them.
-    - name: Make the volumes that no filer has
+    # Directories on this machine, owned by the application's user. Every node that runs the application mounts them.
+    - name: Make the volumes that have no filer
       ansible.builtin.command:
         argv:
           - podman
@@ -185,8 +185,8 @@
     lab_status: >-
       {{ hostvars['localhost'].lab_containers.stdout | from_json | selectattr('Names', 'contains', lab_container)
          | map(attribute='State') | first | default('absent') }}
-    # What a node with the machine's kernel takes, and one that boots its own (docs/adr/0018). In a container, systemd
-    # takes the first process's arguments for the kernel's command line.
+    # podman's arguments for a node that shares the machine's kernel, and for one that boots its own (docs/adr/0018). In
+    # a container, systemd treats the arguments of PID 1 as the kernel command line.
     lab_kinds:
       shared: >-
         {{ ['--systemd=always', '--cap-add=NET_ADMIN,NET_RAW,SYS_ADMIN,SYS_NICE']
@@ -200,15 +200,15 @@
             '--tmpfs=/memory:exec,mode=0700,size=' ~ (node_memory_megabytes + 64) ~ 'm',
             'localhost/bulkhead-kernel:latest', '/usr/local/lib/lab/start', '--memory=' ~ node_memory_megabytes]
            + (['--disk'] | product(lab_disks | default([])) | map('join', '=') | list) }}
-    # Of those that no filer has.
+    # Only volumes without a filer.
     lab_volumes: >-
       {{ volumes | rejectattr('filer', 'defined') | map(attribute='id')
          if inventory_hostname in groups[app_servers_group] | default([]) + groups[workers_group] | default([])
          else [] }}
-    # As a real host's, it is the same after a restart: with another, its neighbours would ask the old one for a while.
+    # Stable across restarts, as on a real host. Otherwise neighbours would use the old MAC address for a while.
     lab_mac: "{{ '02:42:%02x:%02x:%02x:%02x' | format(*(ansible_host.split('.') | map('int'))) }}"
   tasks:
-    - name: Leave alone what runs
+    - name: Skip running nodes
       ansible.builtin.meta: end_host
       when: lab_status == 'running'
 
@@ -229,14 +229,14 @@
       when: lab_status == 'absent'
       changed_when: true
 
-    # Before every start: an earlier run may have ended between the two.
-    - name: Let the lab's key in
+    # Done before every start, because an earlier run may have stopped right after creating the container.
+    - name: Authorize the lab's SSH key
       ansible.builtin.command:
         cmd: podman cp {{ lab_state }}/ssh_key.pub {{ lab_container }}:/home/bulkhead/.ssh/authorized_keys
       when: lab_status != 'paused'
       changed_when: true
 
-    # A frozen node's kernel still answers ARP, so nothing but this tells it from a live one.
+    # A frozen node's kernel still answers ARP, so only podman's status shows that it is frozen.
     - name: Thaw the node
       ansible.builtin.command:
         cmd: podman unpause {{ lab_container }}
@@ -249,7 +249,8 @@
       when: lab_status != 'paused'
       changed_when: true
 
-# Of all, since a run that was cut off may have started some: in one process, which takes no time where all answer.
+# Waits for all nodes, because an interrupted run may have started some. One process does it, which is fast if all are
+# up.
 - name: Wait for the nodes
   hosts: localhost
   connection: local
@@ -259,9 +260,9 @@
     ansible_python_interpreter: "{{ ansible_playbook_python }}"
     lab_hosts: "{{ groups['all'] | difference(['localhost']) | sort }}"
   tasks:
-    # A bridge has the lowest of its ports' addresses until it is told one. When the node with that port dies, this
-    # machine would change its address, and the others would go on sending to the old one for half a minute.
-    # addr_assign_type is 3 once it was told (sysfs-class-net); it is told once, and that is a change.
+    # A bridge uses the lowest MAC address of its ports until one is set. If that port's node died, this machine's
+    # address would change, and the others would send to the old one for half a minute. addr_assign_type is 3 once the
+    # address is set (sysfs-class-net), so only the first run reports a change.
     - name: Keep this machine's address on the network
       ansible.builtin.command:
         argv:

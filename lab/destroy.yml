@@ -1,6 +1,6 @@
 ---
 # Removes the nodes and the network that create.yml made for this state directory, and nothing else. The
-# directory itself goes with whoever made it: scripts/lab, scripts/molecule.
+# directory itself is removed by the script that created it: scripts/lab or scripts/molecule.
 - name: Remove the nodes and the network
   hosts: localhost
   connection: local

@@ -1,10 +1,10 @@
 ---
-# Another checkout (lab_owner, its state directory) has a network or nodes of these names. A lab that is off comes back
-# with its `make up`; a test that was cut off does not, nor does a checkout that is gone.
-- name: Refuse what is in use
+# Another checkout has a network or nodes with these names; lab_owner is its state directory. A stopped lab is kept,
+# because its `make up` resumes it. The leftovers of an interrupted test or a deleted checkout are removed.
+- name: Fail if the leftovers are in use
   vars:
-    # podman takes a node for alive whose processes were killed together with the one that watches them. Another process
-    # may have the number by now, and has no such file.
+    # podman reports a node as running if its processes were killed together with their monitor. Another process may
+    # have reused the PID, but it has no such file.
     lab_roots: >-
       {{ lookup('ansible.builtin.pipe', 'podman ps --all --format json --filter '
                 ~ ('label=bulkhead.state=' ~ lab_owner) | quote)
@@ -16,10 +16,10 @@
       - "'/.molecule/' in lab_owner or lab_owner is not exists or lab_owner == lab_state"
     quiet: true
     fail_msg: >-
-      The network {{ lab_name }} is there already and belongs to another checkout
-      ({{ lab_owner | default('none of Bulkhead', true) }}). Type
+      The network {{ lab_name }} already exists and belongs to another checkout
+      ({{ lab_owner | default('not a Bulkhead checkout', true) }}). Type
       `{{ 'scripts/molecule ' ~ lab_owner | basename ~ ' destroy' if '/.molecule/' in lab_owner
       else 'make down' }}` in that checkout first.
 
-- name: Remove what is left of it
+- name: Remove the leftovers
   ansible.builtin.include_tasks: remove.yml

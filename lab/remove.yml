@@ -1,6 +1,6 @@
 ---
-# The nodes, volumes and the network that were made for one state directory: lab_owner. podman prints what it removes.
-# It looks at all containers for who uses a network or a volume, and fails when one goes meanwhile: another scenario's.
+# Removes the nodes, volumes and network of one state directory, lab_owner. podman prints what it removes. Pruning is
+# retried: podman scans all containers, and fails if another scenario removes one during the scan.
 - name: Remove the nodes
   ansible.builtin.command:
     cmd: podman rm --force --volumes --time 0 --filter label=bulkhead.state={{ lab_owner }}

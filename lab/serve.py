@@ -1,7 +1,7 @@
-"""The last steps of `bulkhead lab.up`: addresses to their owners, the application's release, the proof.
+"""The last steps of `bulkhead lab.up`: fail back the addresses, deploy, and check from outside.
 
-`bulkhead lb.failback` and `bulkhead deploy` do the same. Here they read the inventory once, which is a third
-of the time when nothing has to change. Run by scripts/lab: `python -m lab.serve FIRST_STEP STEPS`.
+`bulkhead lb.failback` and `bulkhead deploy` do the same. Here they read the inventory only once; reading it
+takes a third of the time when nothing changes. Run by scripts/lab: `python -m lab.serve FIRST_STEP STEPS`.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def main(first: int, steps: int) -> int:
             home = Operation(inventory, "lb.failback", yes=True)
             failover.operate(home, connections, move.home, drain_deadline="5")
             say(1, f"release of {inventory.application['name']}")
-            # Nobody uses this lab yet: there is nothing to watch.
+            # No bake: the lab has no traffic to watch yet.
             operate(inventory, connections, DeployRequest("deploy", options={"bake": 0}, yes=True))
             say(2, "proof from outside")
             prove(inventory, state)
@@ -60,7 +60,7 @@ def main(first: int, steps: int) -> int:
 
 
 def write_environment(inventory: Inventory, state: Path) -> None:
-    """Writes `env` and `ca.crt` of the state directory. Also a lab whose first deploy fails has them."""
+    """Writes `env` and `ca.crt` to the state directory. They exist even if the first deploy fails."""
     secrets = yaml.safe_load((state / "inventory/group_vars/all/secrets.yml").read_text())
     (state / "ca.crt").write_text(secrets["pki_ca_certificate"])
     (state / "env").write_text(
@@ -116,7 +116,7 @@ def wait_until_ready(inventory: Inventory, address: str, ready: str | None, cont
             by = f"  answered by {page.server}, release {page.release}" if page.server else ""
             print(f"      {base}{(ready or ANY_PAGE).partition('?')[0]}  {page.status}{by}")
             return
-        time.sleep(PAUSE_SECONDS)  # between two looks at a condition
+        time.sleep(PAUSE_SECONDS)  # poll interval
     raise FailedError(
         f"{base} did not become ready within {PATIENCE_SECONDS} s: {problem}.",
         mend="`bulkhead status` shows what is wrong.",

@@ -1,9 +1,9 @@
-"""A network of AWS for a lab: moto answers the API, and packets go where its state says.
+"""Emulates an AWS network for a lab: moto serves the API, and packets are routed by its state.
 
     python3 vpc.py SETTINGS     on a node of the lab that all packets for the addresses go through
 
-The client's packets for an Elastic IP get the private address that it is associated with, and the answers get
-the Elastic IP: by rules without state, as in AWS. So a connection that the new owner does not know is reset.
+Stateless rules translate between an Elastic IP and its associated private address, as in AWS. So a connection
+that the new owner does not know is reset.
 Packets for an address in a route table go to the route's interface unchanged.
 
 SETTINGS is a file with JSON: {"address", "network", "hosts": {name: {"address", "private": [addresses]}},
@@ -93,7 +93,7 @@ table {TABLE} {{
 
 def main(path: str) -> None:
     settings = json.loads(Path(path).read_text())
-    # Nothing of the lab asks a metadata address.
+    # The lab must never contact a metadata address.
     os.environ |= {
         "AWS_EC2_METADATA_DISABLED": "true",
         "AWS_ACCESS_KEY_ID": "lab",
@@ -113,7 +113,7 @@ def main(path: str) -> None:
                 for address in now.keys() - {each for each in before if before[each] == now.get(each)}:
                     log.write(json.dumps([time.time(), address, now[address][0]]) + "\n")
             before = now
-        time.sleep(LOOK_SECONDS)  # between two looks at moto's state
+        time.sleep(LOOK_SECONDS)  # poll interval
 
 
 if __name__ == "__main__":

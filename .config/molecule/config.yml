@@ -1,6 +1,6 @@
 ---
-# What all scenarios share; each molecule.yml says only what is its own. The nodes are made by the same playbooks
-# as the lab's, and the inventory comes from scripts/with-environment.
+# Settings shared by all scenarios; each molecule.yml has only its differences. The lab's playbooks create the nodes,
+# and the inventory comes from scripts/with-environment.
 prerun: false
 dependency:
   name: galaxy
@@ -13,7 +13,7 @@ platforms: []
 ansible:
   env:
     ANSIBLE_CONFIG: ${MOLECULE_PROJECT_DIRECTORY}/ansible.cfg
-    # Molecule adds an inventory of its own that may be empty.
+    # Molecule adds its own inventory, which may be empty.
     ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED: "false"
   executor:
     args:
@@ -25,14 +25,14 @@ ansible:
     create: ${MOLECULE_PROJECT_DIRECTORY}/lab/create.yml
     destroy: ${MOLECULE_PROJECT_DIRECTORY}/lab/destroy.yml
 scenario:
-  # The dry run on hosts that were never converged is the cluster's: every role is in it.
-  # What an interrupted run left is removed first by scripts/molecule, only where something is left.
+  # Only the cluster scenario does a dry run on fresh hosts, because it includes every role. scripts/molecule first
+  # removes the leftovers of an interrupted run, if there are any.
   test_sequence: [create, prepare, converge, idempotence, verify, destroy]
 verifier:
   name: testinfra
   directory: tests
   options:
-    # Molecule would name its own, empty inventory; without one testinfra asks ANSIBLE_INVENTORY.
+    # Molecule would pass its own empty inventory. Without one, testinfra uses ANSIBLE_INVENTORY.
     ansible-inventory: ""
-    # Where a scenario's time goes, in its log.
+    # Lists the slowest tests in the scenario's log.
     durations: "60"
