@@ -1,5 +1,5 @@
 ---
-# Two hosts: that each knows the other by name takes a second one.
+# Two hosts, to test that each resolves the other's name.
 scenario:
   name: base
 verifier:

@@ -1,6 +1,6 @@
 ---
-# One who was an operator before, so that the role has someone to lock out; a package less than the lab's image has, so
-# that it has something to install; and on one host a time daemon of the site's own.
+# Adds a former operator for the role to lock out, and removes a package of the lab's image for the role to install. One
+# host gets the site's own time daemon.
 - name: Prepare
   hosts: all
   gather_facts: false

@@ -1,6 +1,6 @@
 ---
-# What stands in for tiers with roles of their own: one RabbitMQ and one PostgreSQL as Debian makes them, with TLS.
-# The role pki runs here already, since both are to come up with the node's certificate.
+# Stand-ins for tiers that have their own roles: Debian's default RabbitMQ and PostgreSQL, with TLS. The role pki runs
+# first, because both need the node's certificate to start.
 - name: Certificates for the stand-ins
   hosts: brokers:databases
   roles:
@@ -54,7 +54,7 @@
       no_log: true
       changed_when: true
       vars:
-        # Those that the role rabbitmq gives.
+        # The same permissions that the role rabbitmq grants.
         permissions: "{{ rabbitmq_users[0].permissions[0] }}"
 
 - name: A plain PostgreSQL

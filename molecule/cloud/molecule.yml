@@ -1,4 +1,4 @@
 ---
-# One host with a kernel of its own, which mounts a data disk as a new host in AWS does.
+# One host with its own kernel. It mounts a data disk as a new host in AWS does.
 scenario:
   name: cloud

@@ -1,5 +1,5 @@
 ---
-# Two load balancers in an emulated VPC: the node `vpc` answers AWS's API, and packets go where the API's state says.
+# Two load balancers in an emulated VPC. The node `vpc` serves AWS's API and routes packets by the API's state.
 scenario:
   name: cloud_addresses
 verifier:

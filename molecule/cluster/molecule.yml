@@ -1,9 +1,8 @@
 ---
-# The lab itself, on a network of its own: every tier, a release of examples/forge, and what happens when parts of it
-# are lost.
+# The lab on a separate network, with every tier and a release of examples/forge. Tests the loss of its parts.
 scenario:
   name: cluster
-  # check: a dry run on hosts that were never converged must be as truthful as any other.
+  # check: a dry run must also be accurate on hosts that were never converged.
   test_sequence: [create, check, converge, idempotence, verify, destroy]
 verifier:
   additional_files_or_dirs:

@@ -1,5 +1,5 @@
 ---
-# Stands in for role base: the tests ask with curl.
+# Stands in for the role base: the tests need curl.
 - name: Prepare
   hosts: all
   tasks:

@@ -1,5 +1,5 @@
 ---
-# One application node and the builder, which carries a plain HAProxy too: what a load balancer does with kept
-# connections while a release is switched is part of what is proved.
+# One application node and the builder. The builder also runs a plain HAProxy, to test how a load balancer handles
+# keep-alive connections while a release is switched.
 scenario:
   name: gunicorn

@@ -1,6 +1,6 @@
 ---
-# Two load balancers, because they share tables and marks, and two back ends that stand for Gunicorn, Patroni and
-# PostgreSQL and can be told to fail. There is no keepalived here: prepare.yml gives lb1 the addresses.
+# Two load balancers, because they share tables and marks. Two back ends stand in for Gunicorn, Patroni and PostgreSQL,
+# and fail on demand. There is no keepalived: prepare.yml gives lb1 the addresses.
 scenario:
   name: haproxy
 verifier:

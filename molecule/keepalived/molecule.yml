@@ -1,6 +1,5 @@
 ---
-# Two load balancers and three addresses, as in the lab, a fourth of the other family, one in a second network; and one
-# witness.
+# Two load balancers and one witness. Three addresses as in the lab, one IPv6 address, and one in a second network.
 scenario:
   name: keepalived
 verifier:

@@ -1,6 +1,6 @@
 ---
-# The role is tested alone: something small answers in HAProxy's place, and the nodes get addresses of IPv6 and an
-# interface in a second network.
+# The role is tested alone, with a small stand-in for HAProxy. The nodes get IPv6 addresses and an interface in a second
+# network.
 - name: Prepare
   hosts: load_balancers
   gather_facts: false

@@ -1,4 +1,4 @@
 ---
-# A host of the application, a filer, and a host that is named as a second filer and is none.
+# An application host, a filer, and a host that is listed as a second filer but serves nothing.
 scenario:
   name: nfs_client

@@ -4,7 +4,7 @@
   roles:
     - role: pki
   handlers:
-    # Stands for a service: counts how often it was told.
+    # Stands in for a service: counts its reloads.
     - name: Count the reloads
       ansible.builtin.shell:
         cmd: echo reload >> /run/reloads

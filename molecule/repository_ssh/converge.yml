@@ -14,7 +14,7 @@
     - role: gunicorn
     - role: repository_ssh
   tasks:
-    # Stands for a mounted volume. No release is there yet that would miss it.
+    # Stands in for a mounted volume. No release needs it yet.
     - name: Make the directory of the volume
       ansible.builtin.file:
         path: /srv/volumes/volume1/repositories

@@ -1,5 +1,5 @@
 ---
-# One application node with the forge on it and repositories on its own disk; one node that has PostgreSQL as Debian
-# configures it, the builder, and an HAProxy of the role's. Clients are the real ones, on the second node.
+# One application node runs the forge, with repositories on its own disk. A second node has Debian's default PostgreSQL,
+# the builder, the role's HAProxy and the real clients.
 scenario:
   name: repository_ssh

@@ -1,6 +1,6 @@
 ---
-# What stands in for tiers with roles of their own: PostgreSQL as Debian makes it, with TLS, and a public address. The
-# role pki runs here already, since the database is to come up with the node's certificate.
+# Stand-ins for tiers that have their own roles: Debian's default PostgreSQL with TLS, and a public address. The role
+# pki runs first, because the database needs the node's certificate to start.
 - name: Certificates for the stand-ins
   hosts: databases
   roles:

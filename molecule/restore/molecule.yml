@@ -1,4 +1,4 @@
 ---
-# A cluster of three, and a host with its client and its backups: what an operator does after a table was dropped.
+# A cluster of three, and a host with its client and its backups. Tests recovery from a dropped table.
 scenario:
   name: restore

@@ -1,5 +1,5 @@
 ---
-# A client of its own, on the host that pg_hba names: PostgreSQL's client library and nothing of the roles.
+# A separate client on the host that pg_hba names. It has PostgreSQL's client library and none of the roles.
 - name: Prepare
   hosts: app_servers
   tasks:

@@ -1,6 +1,6 @@
 ---
-# The way of a repository, whole: one load balancer, two application nodes, a worker and two filers, and a node with
-# database, broker and builder, where the real clients are as well. What needs NFS has a kernel of its own.
+# Repositories end to end: one load balancer, two application nodes, a worker and two filers. Another node has the
+# database, broker, builder and real clients. Nodes that need NFS have their own kernel.
 scenario:
   name: storage
 verifier:

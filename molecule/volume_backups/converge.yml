@@ -26,7 +26,7 @@
       ansible.builtin.import_role:
         name: pki
 
-# Stands for a disk: the backups need no NFS.
+# Stands in for a disk: the backups need no NFS.
 - name: The filer's volume
   hosts: filers
   gather_facts: false

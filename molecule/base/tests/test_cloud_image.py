@@ -1,4 +1,4 @@
-"""What a cloud image and its owner bring along, and the role leaves alone or survives."""
+"""The role keeps or tolerates the settings that come from a cloud image and its owner."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ADDRESSES = {"base1": "198.18.10.11", "base2": "198.18.10.12"}
 
 
 def test_names_survive_a_reboot_with_cloud_init(host: testinfra.host.Host) -> None:
-    """cloud-init writes /etc/hosts anew at each boot, with 127.0.1.1 for the host's own name."""
+    """cloud-init rewrites /etc/hosts at each boot, with 127.0.1.1 for the host's own name."""
     Nodes("bulkhead-base").restart("base1")
     subprocess.run([ROOT / "lab/wait-for-ssh", f"base1={ADDRESSES['base1']}"], check=True)
     told = ssh("ada", "cat /run/cloud-init/result.json; getent ahostsv4 base1 base2; cat /etc/hosts").stdout

@@ -1,4 +1,4 @@
-"""The lab's network, which no node has a say in."""
+"""The lab's network does not depend on any node."""
 
 import json
 import os
@@ -15,14 +15,14 @@ def podman(*words: str) -> str:
 
 
 def test_this_machine_keeps_its_address_when_a_node_dies() -> None:
-    """Whichever of the nodes has the port with the lowest address, it is one of them."""
+    """Tries every node, because any of them may have the bridge port with the lowest address."""
     (network,) = json.loads(
         podman("network", "ls", "--filter", f"label=bulkhead.state={STATE}", "--format", "json")
     )
     file = Path("/sys/class/net", network["network_interface"], "address")
     address = file.read_text()
     nodes = json.loads(podman("ps", "--filter", f"label=bulkhead.state={STATE}", "--format", "json"))
-    assert len(nodes) > 1  # with the last port the bridge would go
+    assert len(nodes) > 1  # the bridge would disappear with its last port
     for node in nodes:
         podman("kill", node["Id"])
         try:
@@ -35,7 +35,7 @@ def test_this_machine_keeps_its_address_when_a_node_dies() -> None:
 
 
 def test_what_an_earlier_checkout_left_is_removed_and_its_names_are_free() -> None:
-    """As when the machine ended a test with all its processes: podman still has its nodes."""
+    """Simulates a test run that was killed with all its processes: podman still has its nodes."""
     (network,) = json.loads(
         podman("network", "ls", "--filter", f"label=bulkhead.state={STATE}", "--format", "json")
     )

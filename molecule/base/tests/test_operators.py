@@ -1,4 +1,4 @@
-"""Who gets in and who does not, on hosts that may be thrown away."""
+"""Which logins are accepted and refused. Needs disposable hosts."""
 
 import os
 import subprocess
@@ -56,7 +56,7 @@ def test_a_host_key_that_is_not_known_is_refused(tmp_path: Path) -> None:
 
 
 def test_a_kernel_setting_waits_where_the_host_may_not_set_it(host: testinfra.host.Host) -> None:
-    # In a container /proc/sys is read-only: the file is there for the day it is not, and nothing failed.
+    # In a container /proc/sys is read-only. The role must not fail, and still writes the file for later.
     assert "net.core.somaxconn = 4096" in host.file("/etc/sysctl.d/60-bulkhead.conf").content_string
 
 
@@ -78,7 +78,7 @@ def agent(tmp_path: Path) -> Iterator[dict[str, str]]:
 
 
 def with_agent(agent: dict[str, str], user: str) -> subprocess.CompletedProcess[str]:
-    """A login with every key of the agent, as without a line for this host in ~/.ssh/config."""
+    """Logs in with every key of the agent, as ssh does if ~/.ssh/config has no entry for the host."""
     options = [f"-o{each}" for each in ("BatchMode=yes", "ControlPath=none", "StrictHostKeyChecking=yes")]
     known = f"-oUserKnownHostsFile={state}/known_hosts"
     command = ["ssh", "-F", "none", *options, known, "-l", user, "198.18.10.11", "true"]
@@ -91,7 +91,7 @@ def test_an_agents_sixth_key_is_tried(agent: dict[str, str]) -> None:
 
 
 def test_failed_logins_do_not_lock_out_their_whole_office(agent: dict[str, str]) -> None:
-    """Everybody behind one address has the same, also to the host."""
+    """To the host, all users behind one address look like the same client."""
     for _ in range(5):
         assert with_agent(agent, "former").returncode == 255
     assert ssh("ada", "true").returncode == 0

@@ -1,4 +1,4 @@
-"""prepare.yml took a package away that the lab's image has."""
+"""Package installation: prepare.yml removed a package of the lab's image."""
 
 import testinfra
 

@@ -1,4 +1,4 @@
-"""The cluster with a first release that works on both worker nodes."""
+"""The cluster, with a first release running on both worker nodes."""
 
 import sys
 from collections.abc import Iterator
@@ -34,7 +34,7 @@ def second(cluster: Cluster) -> Release:
 
 @pytest.fixture
 def working(cluster: Cluster, first: Release) -> Release:
-    """The release that works on both nodes when a test begins."""
+    """The release that runs on both nodes when a test begins."""
     for host in cluster.workers:
         cluster.program(host, f"switch {first.id}")
     return first

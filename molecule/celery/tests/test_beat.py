@@ -1,4 +1,4 @@
-"""One scheduler acts, another takes over, and no run comes twice: also from one that slept past its lease."""
+"""Scheduler failover: one is active, and no run is duplicated, even after a freeze past the lease."""
 
 import pytest
 from workers import Cluster, wait_until
@@ -21,14 +21,16 @@ def other_than(cluster: Cluster, host: Host) -> Host:
 
 
 def wait_for_runs(cluster: Cluster, number: int = 2) -> None:
-    """Runs come from here on."""
+    """Waits until the scheduler writes new runs."""
     before = cluster.runs()
     wait_until(lambda: cluster.runs() >= before + number, f"{number} more runs")
 
 
 def told_as_rows(cluster: Cluster) -> None:
-    """Each (entry, due) has one row, each row one job, each job one end: what the constraints promise,
-    counted in one statement, since runs go on coming."""
+    """Checks the constraints: one row per (entry, due), one job per row, one completion per job.
+
+    It counts in a single statement, because new runs keep arriving.
+    """
     (row,) = cluster.sql(
         "SELECT count(*), count(DISTINCT (entry, due)), count(job_id), count(DISTINCT job_id),"
         " (SELECT count(*) FROM jobs_job WHERE key ~ ' at [0-9]{4}-') FROM jobs_run"
@@ -37,7 +39,7 @@ def told_as_rows(cluster: Cluster) -> None:
     print(f"{rows} runs at {times} times, {jobs} jobs")
     assert rows == times
     assert jobs == distinct_jobs
-    # A job of an entry without a row would be a message that nobody may have sent.
+    # A scheduled job without a row would mean that a scheduler sent a message it was not allowed to send.
     assert named == jobs
 
 
@@ -64,7 +66,7 @@ def test_runs_come_at_their_times_and_each_is_done(cluster: Cluster) -> None:
     )
 
 
-@only_long  # below, one that is stopped loses its lease too
+@only_long  # the test of a stopped scheduler below also covers a lost lease
 def test_another_takes_over_when_the_holders_host_dies(cluster: Cluster) -> None:
     wait_for_runs(cluster)
     holder = acting(cluster)
@@ -83,7 +85,7 @@ def test_another_takes_over_when_the_holders_host_dies(cluster: Cluster) -> None
 def test_one_that_is_stopped_past_its_lease_and_wakes_writes_nothing(
     cluster: Cluster, working: Release
 ) -> None:
-    """Stopped again and again, at whatever instruction it happens to be, and woken when another one acts."""
+    """Stops the scheduler repeatedly at an arbitrary instruction, and resumes it once another is active."""
     for _ in range(5 if LONG else 1):
         wait_for_runs(cluster, 1)
         holder = acting(cluster)
@@ -96,14 +98,14 @@ def test_one_that_is_stopped_past_its_lease_and_wakes_writes_nothing(
             cluster.node(holder, f"kill -CONT {process}")
         print(f"{holder.name} stopped: {other.name} acted after {took:.1f} s")
         wait_for_runs(cluster, 3)
-        # The one that woke has written nothing since: rows carry the token under which they were written.
+        # The resumed scheduler has written nothing since: each row has the token it was written with.
         last = cluster.number("SELECT token FROM jobs_run ORDER BY due DESC, id DESC LIMIT 1")
         assert last == cluster.token() > token
         told_as_rows(cluster)
 
 
 def test_a_lower_token_is_refused_by_the_database(cluster: Cluster) -> None:
-    """As a scheduler would that etcd, or its own clock, has told the wrong thing."""
+    """Simulates a scheduler that was misled by etcd or by its own clock."""
     wait_for_runs(cluster, 1)
     before = cluster.token()
     script = (

@@ -11,7 +11,7 @@ from bulkhead.operations.deploy.release import Release
 from tests.scenario import only_long
 
 testinfra_hosts = ["local://"]
-pytestmark = only_long  # the cluster drains a worker node under load
+pytestmark = only_long  # the scenario `cluster` drains a worker node under load
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def drained(cluster: Cluster, working: Release) -> Iterator[Host]:
 
 
 def runs(cluster: Cluster, host: Host) -> set[str]:
-    """The releases of queues and scheduler that run there."""
+    """The releases that the host's queue workers and scheduler run."""
     listing = cluster.listing(host)
     services = (*listing["queues"].values(), *listing["beat"].values())
     return {release for service in services for release in service["running"]}
@@ -46,7 +46,7 @@ def test_it_outlasts_a_boot_a_converge_and_a_deploy(cluster: Cluster, drained: H
     listing = cluster.listing(drained)
     assert listing["current"] == second.id
     assert listing["drained"] == mark
-    # Every instance that the boot would start is of the new release.
+    # Every instance that would start at boot belongs to the new release.
     assert {tuple(service["enabled"]) for service in listing["queues"].values()} == {(second.id,)}
 
 

@@ -55,7 +55,7 @@ class Shop:
         self.cluster.node(self.cluster.broker, f"rabbitmqctl delete_queue --vhost forge {QUEUE}")
 
     def run(self, *words: str, options: str = "--pipe --wait") -> None:
-        """A program of the application, with its settings."""
+        """Runs a program of the application with its settings."""
         service = [
             "User=forge",
             "EnvironmentFile=/etc/forge/environment",
@@ -96,7 +96,7 @@ def test_its_worker_does_what_beat_and_others_send(shop: Shop) -> None:
 
 
 def test_tasks_that_wait_for_their_time_hold_up_no_others(shop: Shop) -> None:
-    """More of them than the worker takes at once."""
+    """Sends more delayed tasks than the worker prefetches."""
     later = "[shop.note.apply_async(['later'], countdown=600) for _ in range(9)]"
     shop.run("python", "-c", f"import shop; {later}; shop.note.delay('at once')")
     shop.wait_done("at once")

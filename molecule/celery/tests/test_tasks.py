@@ -1,4 +1,4 @@
-"""No job is lost and none is written twice, whatever dies: on nodes that may be thrown away."""
+"""No job is lost or written twice, whichever part fails. Needs disposable nodes."""
 
 import re
 import time
@@ -76,14 +76,14 @@ def test_a_warm_stop_ends_what_it_can_and_returns_the_rest_at_the_deadline(
     unit = f"forge-queue-hasty@{working.id}"
     cluster.node(other, f"systemctl stop {unit}")
     short, long = f"{prefix} short", f"{prefix} long"
-    # The short one last: it has to run still when the stop comes, and to make a job takes some seconds.
+    # Create the short job last: it must still be running at the stop, and creating a job takes seconds.
     cluster.make_jobs(long, "--queue hasty --seconds 30")
     cluster.make_jobs(short, "--queue hasty --seconds 4")
     wait_until(lambda: cluster.jobs(prefix, "started IS NOT NULL") == 2, "both tasks run")
     cluster.node(one, f"systemctl stop {unit}")
     assert (cluster.jobs(short, "succeeded"), cluster.jobs(long, "succeeded")) == (1, 0)
     ready = "rabbitmqctl --quiet list_queues --vhost forge name messages_ready"
-    # Celery answers for what ended in a warm stop when all of it has: the short task's message is back too.
+    # In a warm shutdown Celery acknowledges only after all tasks end, so the short task is requeued too.
     wait_until(lambda: "hasty\t2\n" in cluster.node(cluster.broker, ready).stdout, "the messages are back")
     cluster.node(other, f"systemctl start {unit}")
     cluster.wait_done(prefix, 2)
@@ -144,11 +144,11 @@ def test_a_release_takes_over_under_a_stream_of_tasks(
 
 
 def listed(cluster: Cluster, host: Host) -> dict[str, Any]:
-    """What a node has, but for what its disk has left, which changes by itself."""
+    """A node's listing without the free disk space, which changes by itself."""
     return {name: value for name, value in cluster.listing(host).items() if "free_bytes" not in name}
 
 
-@only_long  # the scenario `gunicorn` has one whose server cannot start
+@only_long  # the scenario `gunicorn` covers a release whose server cannot start
 def test_a_release_whose_worker_cannot_start_is_refused(cluster: Cluster, working: Release) -> None:
     host = cluster.workers[0]
     broken = cluster.release("second")
@@ -191,9 +191,9 @@ def test_secrets_are_on_no_command_line(cluster: Cluster, working: Release) -> N
         assert secret not in shown
 
 
-@only_long  # the scenario `cluster` does it through the pages
+@only_long  # the scenario `cluster` tests this through the web pages
 def test_a_repository_is_announced_and_counted(cluster: Cluster, working: Release) -> None:
-    """The forge's own tasks, from the promise to the page's rows."""
+    """Follows the forge's own tasks from their creation to the rows that the page shows."""
     name = f"r{time.time():.0f}"
     script = (
         "import django; django.setup(); "

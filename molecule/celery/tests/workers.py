@@ -1,4 +1,4 @@
-"""What the tests share: releases of the forge on two worker nodes, its jobs, and the nodes' power switch."""
+"""Shared helpers: releases of the forge on two worker nodes, its jobs, and stopping and starting nodes."""
 
 import dataclasses
 import json
@@ -29,7 +29,7 @@ PATIENCE_SECONDS = 120.0
 
 
 def wait_until(condition: Callable[[], Any], what: str, seconds: float = PATIENCE_SECONDS) -> float:
-    """How long it took."""
+    """Waits for the condition and returns the seconds it took."""
     begun = time.monotonic()
     assert look_until(condition, seconds=seconds, poll_seconds=0.2), f"{what}: not within {seconds:.0f} s"
     return time.monotonic() - begun
@@ -47,7 +47,7 @@ class Cluster:
     # --- releases ---
 
     def release(self, name: str) -> Release:
-        """The forge with a mark of its own, built (or out of the store) and received by both workers."""
+        """Builds a marked release of the forge, or takes it from the store, and sends it to both workers."""
         source = STATE / "sources" / name
         shutil.rmtree(source, ignore_errors=True)
         shutil.copytree(
@@ -62,7 +62,7 @@ class Cluster:
         return release
 
     def build(self, source: Path, **parts: object) -> Release:
-        """`parts`: what the description has other than the forge's."""
+        """`parts` overrides parts of the forge's description."""
         application = {**self.inventory.application, "source": str(source.relative_to(FILES)), **parts}
         inventory = dataclasses.replace(self.inventory, application=application)
         return find_or_build(inventory, self.connections, print)
@@ -128,13 +128,12 @@ class Cluster:
         return int(self.sql(statement)[0][0])
 
     def make_jobs(self, prefix: str, options: str, host: Host | None = None) -> str:
-        """As a web request makes them; what the command says of it."""
+        """Creates jobs as a web request does, and returns the command's output."""
         command = f"run python manage.py forge_lab_jobs {shlex.quote(prefix)} {options}"
         return self.program(host or self.workers[0], command).stdout
 
     def making_jobs(self, prefix: str, options: str) -> Future[str]:
-        """The same, beside whatever else the test does. A connection of its own: the other ones may be
-        busy."""
+        """Creates jobs in the background, on a separate connection because the others may be busy."""
 
         def make() -> str:
             connections = Connections()
@@ -153,7 +152,7 @@ class Cluster:
         wait_until(lambda: self.jobs(prefix, "succeeded") == number, f"{number} jobs of {prefix!r} are done")
 
     def told(self, prefix: str) -> dict[str, int]:
-        """How often the messages of these jobs came, beside how many jobs there are."""
+        """Counts these jobs, their deliveries and their successes."""
         (row,) = self.sql(
             "SELECT count(*), sum(deliveries), count(*) FILTER (WHERE succeeded) "
             f"FROM jobs_job WHERE key LIKE '{prefix} %'"

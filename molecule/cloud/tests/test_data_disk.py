@@ -19,7 +19,7 @@ def host() -> Node:
 
 
 def boot(node: Node) -> None:
-    """Only the disk: nothing here may ask a metadata service."""
+    """Runs only the disk setup: these tests must not query a metadata service."""
     node.host.check_output(f"mkdir -p /dev/disk/by-id && ln -sf /dev/ubdb {LINK}")
     program = f"import first_boot; first_boot.mount('{DISK}', {DATA})"
     node.host.check_output(f'cd /usr/local/sbin && python3 -c "{program}"')
@@ -40,7 +40,7 @@ def test_data_outlives_the_host(host: Node) -> None:
     host.host.check_output(f"{APT} purge {PACKAGES}")
     for user in DATA.values():
         host.host.run(f"userdel {user}; groupdel {user}")
-    # Somebody else got the number that the package would have taken.
+    # Another user takes the uid that the package would have used.
     host.host.check_output("useradd --system stranger")
     boot(host)
     for directory, user in DATA.items():

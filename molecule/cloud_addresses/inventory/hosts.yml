@@ -6,7 +6,7 @@ all:
         lb1: {ansible_host: 198.18.33.11, cloud_private_addresses: {public: 198.18.33.61}}
         lb2: {ansible_host: 198.18.33.12, cloud_private_addresses: {public: 198.18.33.62}}
       vars:
-        lab_cpu_shares: 8192 # keepalived asks for its turn several times a second, whatever else runs here
+        lab_cpu_shares: 8192 # keepalived needs the CPU several times a second, even on a busy machine
         # Set when the node is made: inside a container, /proc/sys is read-only.
         lab_sysctls: &forwards
           - net.ipv4.ip_forward=1

@@ -51,7 +51,7 @@ def run(*command: str, text: str | None = None) -> str:
 
 
 def inside(node: str, *command: str) -> list[str]:
-    """Not by SSH, which needs the network that is tested."""
+    """Runs a command on the node without SSH, which depends on the network under test."""
     spaces = ("--mount", "--uts", "--ipc", "--net", "--pid")
     return ["nsenter", "--target", nodes.process(node), *spaces, *command]
 
@@ -86,7 +86,7 @@ def all_on(node: str) -> bool:
 
 
 def whole() -> bool:
-    """Also after a boot, in which a node answers before its services do."""
+    """Whether all load balancers are ready. After a boot, a node responds before its services do."""
     look = "systemctl is-system-running; /usr/local/lib/bulkhead/keepalived-state || echo fault"
     told = [on(node, look).split() for node in BALANCERS]
     return not any({"starting", "fault", "init"} & set(words) for words in told)
@@ -115,7 +115,7 @@ def routes() -> Iterator[None]:
 
 
 class Watched:
-    """Requests on new connections to each address, and what load balancers and the network say meanwhile."""
+    """Sends requests to each address on new connections, and records load balancer and network state."""
 
     def __init__(self, struck: str) -> None:
         owned = {each.name: struck for each in ADDRESSES}
@@ -135,7 +135,7 @@ class Watched:
         ]
 
     def request(self, address: str) -> None:
-        """Does not wait for the last answer, so that it goes on while one hangs."""
+        """Does not wait for the previous response, so requests continue while one hangs."""
         asking = []
         while not self.stop.wait(PACE_SECONDS):
             asking.append(threading.Thread(target=self.ask, args=(address,)))
@@ -170,14 +170,14 @@ class Watched:
         self.recording.began = time.time()
         for thread in self.threads:
             thread.start()
-        self.stop.wait(2)  # the load alone
+        self.stop.wait(2)  # a baseline with only the load
         assert self.samples, "no request has ended"
         assert all(sample.good for sample in self.samples), "requests are lost before the fault"
         self.recording.fault_at = self.recording.healed_at = time.time()
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.stop.wait(2)  # whether it lasts
+        self.stop.wait(2)  # check that the state is stable
         self.recording.ended = time.time()
         self.stop.set()
         for thread in self.threads[: len(ADDRESSES)]:
@@ -190,7 +190,7 @@ class Watched:
         self.recording.reached = [PacketPath(at, address, host) for at, address, host in lines]
 
     def verdict(self, what: str, limit: float = LIMIT_SECONDS) -> None:
-        """Prints and draws it, and fails if clients had no answer for too long."""
+        """Prints and draws the result, and fails if clients got no response for too long."""
         label = f"{what}: addresses move by calls to the cloud"
         drawn = picture.svg(self.recording, self.recording.began, self.recording.ended, label=label)
         file = Path(os.environ["BULKHEAD_STATE"]) / "log" / f"{what.replace(' ', '-')}.svg"
@@ -216,14 +216,14 @@ def test_an_owner_that_loses_power() -> None:
 
 
 def test_a_frozen_owner_and_its_late_call() -> None:
-    """After the thaw a call that it had begun may arrive, and the new owner corrects that."""
+    """A call begun before the freeze may arrive after it. The new owner corrects its effect."""
     gather("lb1")
     with Watched("lb1") as watched:
         nodes.freeze("lb1")
         until(lambda: all_on("lb2"), "everything on lb2")
         nodes.thaw("lb1")
         watched.recording.healed_at = time.time()
-        time.sleep(3)  # whether it stays
+        time.sleep(3)  # check that the state is stable
         assert all_on("lb2")
     watched.verdict("owner frozen")
 
@@ -245,7 +245,7 @@ def test_an_owner_that_hears_nobody_but_the_cloud() -> None:
         cut("lb1", "lb2", "eye1")
         try:
             until(lambda: all_on("lb2"), "everything on lb2, and on no other")
-            time.sleep(6)  # more than the time between two looks at the cloud
+            time.sleep(6)  # longer than the interval between two polls of the cloud
             assert all_on("lb2")
         finally:
             on("lb1", "nft delete table ip test")
@@ -258,7 +258,7 @@ def test_a_cut_between_the_two_moves_nothing() -> None:
     before = on("vpc", "cat /run/vpc/paths")
     cut("lb1", "lb2")
     try:
-        time.sleep(8)  # whether anything moves
+        time.sleep(8)  # check that nothing moves
     finally:
         on("lb1", "nft delete table ip test")
     assert all_on("lb1")
@@ -266,7 +266,7 @@ def test_a_cut_between_the_two_moves_nothing() -> None:
 
 
 def test_an_address_in_the_wrong_place_is_corrected() -> None:
-    """As after a call that came late, or a hand in the console."""
+    """Simulates a late API call or a manual change in the console."""
     gather("lb1")
     before = len(on("vpc", "cat /run/vpc/paths"))
     program = (
@@ -299,7 +299,7 @@ def test_a_takeover_while_the_api_is_down_is_made_up_for() -> None:
 
 
 class Pair:
-    """What a planned move asks of load balancers, of the scenario's nodes."""
+    """The load balancer interface that a planned move needs, implemented on the scenario's nodes."""
 
     program = "/usr/local/lib/bulkhead/hand-over"
 

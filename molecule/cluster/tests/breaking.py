@@ -1,4 +1,4 @@
-"""Asks nodes of the scenario's own cluster, and waits."""
+"""Helpers that query the nodes of the scenario's cluster and wait for them."""
 
 import os
 import subprocess
@@ -18,13 +18,13 @@ from bulkhead.status.view import View, view
 from tests.scenario import bring_addresses_home, wait_until
 
 BOOT_SECONDS = 60
-ANSWER_SECONDS = 8  # above the longest answer of a load
-# Two cores carry the whole cluster, its users and the operation that is proved: at their full pace the users
-# take one of the two, and what is lost then is the machine's doing.
+ANSWER_SECONDS = 8  # longer than the load's longest response
+# Two cores run the whole cluster, its users and the operation under test. At full pace the users take one
+# core, and requests are then lost because the machine is overloaded.
 PACE = 0.3
-PASSWORD = "a-long-enough-one"  # of the account that the tests make
+PASSWORD = "a-long-enough-one"  # for the account that the tests create
 SSH_CONFIG = Path(os.environ["BULKHEAD_STATE"]) / "ssh_config"
-# Tests have drained these nodes themselves, and nobody serves these queues meanwhile: that is nothing wrong.
+# Nodes that tests have drained, and queues that are unserved as a result. Findings about them are ignored.
 aside: set[str] = set()
 
 
@@ -55,14 +55,14 @@ def wait_begun(load: Load) -> None:
 
 
 def require_nothing_lost(load: Load) -> None:
-    """The error has what the nodes said in the moment of the first loss: they are gone when it is read."""
+    """The error includes the nodes' logs from the first loss, because the nodes are gone when it is read."""
     if not load.losses:
         return
     moment = load.losses[0].at
     command = (
         "journalctl --utc --quiet --output=short-precise"
         f" --since=@{moment - 3:.0f} --until=@{moment + 3:.0f}"
-        # Requests that went well, and who logged in, are most of a journal.
+        # Skip successful requests and logins, which are most of a journal.
         """ | grep -vE '"level": "info"|"event": "|sshd|sudo|systemd-logind|session'"""
         " | cut -c 8-300 | tail -n 15"
     )
@@ -84,19 +84,19 @@ def api_token() -> str:
 
 
 environment = cache(load)
-connections = Connections()  # of all looks: to sign in at every node takes as long as the look itself
+connections = Connections()  # shared by all polls: logging in to every node takes as long as a poll
 
 
 def status() -> View:
-    """What `bulkhead status` shows, without the start of a program: tests look often."""
+    """Returns the view of `bulkhead status` without starting a process, because tests poll often."""
     seen = view(environment(), gather(environment(), connections))
     if seen.unreachable:
-        connections.close()  # a node that was restarted has forgotten its own
+        connections.close()  # the connection to a restarted node is stale
     return seen
 
 
 def what_is_wrong() -> dict[str, str]:
-    """What `bulkhead status` finds and tells to type, and an operation that goes on; nothing of `aside`."""
+    """Findings of `bulkhead status` with their fixes, and any running operation. Ignores `aside`."""
     seen = status()
     found = {each.what: each.mend for each in seen.findings if not any(name in each.what for name in aside)}
     return found | ({seen.operation: ""} if seen.operation else {})
@@ -105,8 +105,10 @@ def what_is_wrong() -> dict[str, str]:
 def wait_well(
     fab: Callable[..., subprocess.CompletedProcess[str]], seconds: float, *, drain_seconds: int = 2
 ) -> None:
-    """Until nothing is wrong; what was, and from when on, is in the output of the test. Under a load
-    `drain_seconds` is ANSWER_SECONDS: sessions of the database last until it is over."""
+    """Waits until the cluster is healthy, and prints each finding with the time it appeared.
+
+    Under load, set `drain_seconds` to ANSWER_SECONDS: database sessions last until the drain deadline.
+    """
     began = time.monotonic()
     told: list[tuple[float, str]] = []
 
@@ -115,25 +117,25 @@ def wait_well(
         words = "; ".join(found) or "all well"
         if not told or told[-1][1] != words:
             told.append((time.monotonic() - began, words))
-        # This also ends what a killed controller left open there.
+        # This also closes an operation that a killed controller left open there.
         if found and all(mend.startswith("bulkhead lb.") for mend in found.values()):
             bring_addresses_home(fab, drain_seconds=drain_seconds)
         return not found
 
     try:
-        # Each look starts a program on every node, which those that come back have to wait for.
+        # Each poll starts a program on every node, which slows down the nodes that are recovering.
         wait_until(well, seconds, "all well", poll_seconds=1)
     finally:
         print("bulkhead status:", *(f"{at:5.1f} s  {words}" for at, words in told), sep="\n  ")
 
 
 def free_lock(inventory: Inventory) -> None:
-    """As if the lease of a killed controller had run out, which takes a minute: test_lock waits for it."""
+    """Frees a killed controller's lock at once. Its lease lasts a minute; test_lock waits for that."""
     with Connections() as fresh:
         Etcd(inventory, fresh).calls(("kv/deleterange", {"key": encode(KEY)}))
 
 
 def start(nodes: Nodes, host: str) -> None:
-    """Until it can be asked."""
+    """Starts the node and waits until it responds."""
     nodes.start(host)
     wait_until(lambda: ssh(host, "true").returncode == 0, BOOT_SECONDS, f"{host} answers")

@@ -1,4 +1,4 @@
-"""Fixtures of the cluster scenario. Those of the infra suite are here as well: one file serves both."""
+"""Fixtures of the cluster scenario, including those of the infra suite: one file serves both."""
 
 from collections.abc import Iterator
 
@@ -21,5 +21,5 @@ def nodes(inventory, fab) -> Iterator[Nodes]:  # type: ignore[no-untyped-def]  #
     yield found
     found.heal()
     if found.was_touched:
-        # A broker that comes back fetches what its queues have got meanwhile.
+        # A restarted broker must first fetch the messages that its queues received meanwhile.
         wait_well(fab, 300)

@@ -1,5 +1,7 @@
-"""Releases of the forge that are good, or broken in one way, built as every release is: each is the forge's
-own source with a little added. The forge itself has no switch for any of this."""
+"""Releases of the forge that are good or have one flaw, built like any other release.
+
+Each is the forge's source with a small addition. The forge itself has no switches for these flaws.
+"""
 
 import dataclasses
 import os
@@ -16,8 +18,8 @@ from bulkhead.operations.deploy.source import source_files
 
 STATE = Path(os.environ["BULKHEAD_STATE"])
 
-# On the nodes: which of its flaws the release "flawed" shows. To build and send one for each would take
-# longer than what they prove.
+# This file on the nodes selects the flaw of the release "flawed". Building and sending one release per flaw
+# would take longer than the tests themselves.
 FLAW_FILE = "/etc/forge-flaw"
 
 FLAW = f"""from pathlib import Path
@@ -43,10 +45,9 @@ if FLAW == "never starts":
     raise RuntimeError("this release never starts")
 """
 
-# Health checks stay well: what is wrong shows only in users' answers. The lab's containers accept the limit
-# of memory and do not enforce it, so the process that leaks ends itself where the kernel would have ended
-# it: with SIGKILL, in the middle of a request. For those who only read, HAProxy asks another server then,
-# so users meet few of these ends.
+# Health checks still pass: the flaw shows only in responses to users. The lab's containers accept the memory
+# limit but do not enforce it. So the leaking process kills itself as the kernel would: with SIGKILL, in the
+# middle of a request. HAProxy retries reads on another server, so users see few of these crashes.
 ANSWERS = """
 from forge.flaw import FLAW
 
@@ -86,7 +87,7 @@ class Migration(migrations.Migration):
     operations = [migrations.RunPython(fail)]
 """
 
-# What is added to the end of which files.
+# The text to append to each file.
 ADDED: Mapping[str, Mapping[str, str]] = {
     "second": {"forge/__init__.py": "\n# A release that is as good as the one before.\n"},
     "flawed": {
@@ -99,7 +100,7 @@ ADDED: Mapping[str, Mapping[str, str]] = {
 
 
 def build(inventory: Inventory, connections: Connections, name: str) -> str:
-    """The id of the release, which is in the store from now on."""
+    """Builds the release into the store and returns its id."""
     source = STATE / "sources" / name.replace(" ", "-")
     shutil.rmtree(source, ignore_errors=True)
     for file in source_files(project() / inventory.application["source"]):

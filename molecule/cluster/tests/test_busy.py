@@ -1,4 +1,4 @@
-"""More requests than threads, and clients that send and read a few bytes at a time: others notice nothing."""
+"""Other users are unaffected by more requests than threads, and by clients that send or read slowly."""
 
 import contextlib
 import socket
@@ -22,12 +22,12 @@ BUSY_SECONDS = 60
 LONG_REQUEST = "/stream?seconds=2"
 SHORT_REQUESTS = 200
 SLOW_CLIENTS = 50
-UPLOAD_BYTES = 100_000  # more than a load balancer keeps itself
+UPLOAD_BYTES = 100_000  # more than a load balancer buffers
 
 
 @pytest.fixture
 def never_down(inventory: Any) -> Iterator[None]:
-    """No load balancer takes a server of the pool for down while a test runs."""
+    """Checks that no load balancer marks a server of the pool as down during the test."""
     began = time.monotonic()
     yield
     balancers = look(environment(), connections, list(inventory.hosts("load_balancers")), patient=True)
@@ -90,8 +90,10 @@ def test_an_upload_that_is_refused_early_leaves_its_connection_usable(
 
 @contextlib.contextmanager
 def slow_clients(inventory: Any, address: str) -> Iterator[list[bytes]]:
-    """Half of them upload, half read a large page, a few bytes each second. In the end the uploads are
-    completed; the list has their answers then."""
+    """Half of the clients upload and half read a large page, a few bytes per second.
+
+    On exit the uploads are completed, and their responses are added to the list.
+    """
     context, answers = client_context(inventory), []
     upload = f"POST /sign-in/ HTTP/1.1\r\nHost: {address}\r\nContent-Length: {UPLOAD_BYTES}\r\n\r\n"
     page = f"GET /page?kilobytes=8000 HTTP/1.1\r\nHost: {address}\r\n\r\n"
@@ -100,7 +102,7 @@ def slow_clients(inventory: Any, address: str) -> Iterator[list[bytes]]:
         plain = socket.socket()
         plain.setsockopt(
             socket.SOL_SOCKET, socket.SO_RCVBUF, 4096
-        )  # so that the page is not read by the kernel
+        )  # so that the kernel does not buffer the whole page
         plain.settimeout(30)
         plain.connect((address, 443))
         link = context.wrap_socket(plain, server_hostname=address)
@@ -147,5 +149,5 @@ def test_slow_uploads_and_slow_readers_cost_others_nothing(inventory: Any, publi
         assert status().busy == {}
     print(load.told)
     require_nothing_lost(load)
-    # The application refuses a form without a token, when it has all of it.
+    # The application refuses a form without a token once it has received the whole form.
     assert {answer.split()[1] for answer in answers} == {b"403"}

@@ -1,9 +1,9 @@
 """`bulkhead deploy` and `bulkhead rollback` under load: no request is lost, a bad release is rolled back, and
 a deploy that was interrupted anywhere can be completed. Each test prints the requests and the losses.
 
-One deploy is killed at place after place, each time the controller that goes on; and each place has one
-that is rolled back. The short form has three places, and one. It switches workers in the first two proofs;
-they are drained for the rest, which is of requests.
+One deploy is killed and resumed at each step in turn. For each step, another deploy is killed there and
+rolled back. The short form resumes at three steps and rolls back at one. It switches workers only in the
+first two tests, and drains them for the rest, which test requests.
 """
 
 import re
@@ -43,16 +43,16 @@ from tests.forge import Forge, Person
 from tests.scenario import LONG, only_long, shortened, wait_until
 from tests.trees import Tree, pushing
 
-STEP_SECONDS = 300  # from one line of an operation to the one that a test waits for
+STEP_SECONDS = 300  # timeout for the output line that a test waits for
 WELL_SECONDS = 120
 NO_BAKE = ("--yes", "--bake", "0")
 REFUSED, ROLLED_BACK, CANCELLED = 3, 7, 130
-# How people push and clone. A client of Mercurial takes a second of processor each time.
+# The ways to push and clone. Each Mercurial command takes a second of CPU time.
 WAYS = [(kind, over) for kind in (("git", "hg") if LONG else ("git",)) for over in ("https", "ssh")]
 
 
 class Running:
-    """An operation in a process of its own, as on an operator's machine, followed line by line."""
+    """An operation in a separate process, as on an operator's machine. Its output is read line by line."""
 
     def __init__(self, *words: str) -> None:
         self.lines: list[str] = []
@@ -78,7 +78,7 @@ class Running:
         return "".join(self.lines)
 
     def until(self, pattern: str) -> None:
-        """Reads on until a line has this."""
+        """Reads output until a line matches."""
         assert self.process.stdout
         for line in self.process.stdout:
             self.lines.append(line)
@@ -96,8 +96,8 @@ class Running:
 class Cluster:
     inventory: Inventory
     fab: Callable[..., subprocess.CompletedProcess[str]]
-    first: str  # what all nodes ran before these tests
-    second: str  # as good, and another
+    first: str  # the release that all nodes ran before these tests
+    second: str  # another good release
 
     @property
     def servers(self) -> list[str]:
@@ -114,20 +114,20 @@ class Cluster:
         return {host: node.current for host, node in found.nodes.items() if node.current}
 
     def release(self) -> str:
-        """The one that every node runs."""
+        """The release that every node runs."""
         found = self.runs()
         assert set(found) == self.nodes, f"not every node has a release: {found}"
         assert len(set(found.values())) == 1, f"the nodes have different releases: {found}"
         return next(iter(found.values()))
 
     def other(self) -> str:
-        """The good release that does not run. A deploy leaves only the latest in the store: these two are."""
+        """The good release that is not running. Touches both, since a deploy prunes the oldest ones."""
         for release in (self.first, self.second):
             (store_of(self.inventory) / f"{release}.json").touch()
         return self.second if self.release() == self.first else self.first
 
     def done(self, *words: str) -> str:
-        """What an operation said that has to succeed."""
+        """Runs an operation that must succeed, and returns its output."""
         done = self.fab(*words)
         print(done.stdout)
         assert done.returncode == 0, f"fab {' '.join(words)}: {done.returncode}\n{done.stdout}{done.stderr}"
@@ -149,7 +149,7 @@ def cluster(request: pytest.FixtureRequest, inventory: Inventory, fab: Any) -> I
     assert made.first != second, "the cluster runs what this test made: deploy the forge first"
     yield made
     if request.session.testsfailed:
-        # It may have left anything, and an operation's lock, until that ends by itself.
+        # A failed test may leave any state, including a lock that must expire first.
         wait_until(
             lambda: "holds the environment's lock" not in fab("deploy", made.first, *NO_BAKE).stderr,
             LEASE_SECONDS + STEP_SECONDS,
@@ -162,7 +162,7 @@ def cluster(request: pytest.FixtureRequest, inventory: Inventory, fab: Any) -> I
 
 @pytest.fixture(scope="module")
 def requests_only(cluster: Cluster) -> Iterator[None]:
-    """In the short form workers are drained from here on, and have each release in no time."""
+    """In the short form, drains the workers for the remaining tests, so that they switch releases at once."""
     workers = () if LONG else tuple(host.name for host in cluster.inventory.hosts("workers"))
     try:
         for host in workers:
@@ -227,9 +227,9 @@ IN_TURN = ("migrating", "switching", "the scheduler moves")  # in the short form
 
 
 def test_killed_in_step_after_step_of_one_deploy(cluster: Cluster, load: Load) -> None:
-    """What goes on after a killed controller is killed in turn, at the next place."""
+    """Kills each resumed deploy again at the next step."""
     after = cluster.other()
-    if LONG:  # what no node has yet
+    if LONG:  # a release that no node has yet
         with Connections() as connections:
             after = made_releases.build(cluster.inventory, connections, "new")
     places = PLACES if LONG else IN_TURN
@@ -244,7 +244,7 @@ def test_killed_in_step_after_step_of_one_deploy(cluster: Cluster, load: Load) -
     cluster.require_whole(after)
     print(f"killed at {len(places)} places: {load.requests} requests, lost {load.lost}")
     require_nothing_lost(load)
-    if LONG:  # the next tests go to and fro between two releases that every node has
+    if LONG:  # the next tests alternate between two releases that every node has
         cluster.second = after
 
 
@@ -253,7 +253,7 @@ def test_killed_in_step_after_step_of_one_deploy(cluster: Cluster, load: Load) -
 @pytest.mark.parametrize("place", PLACES)
 def test_what_a_killed_controller_left_is_rolled_back(place: str, cluster: Cluster, load: Load) -> None:
     before, after = cluster.release(), cluster.other()
-    if place == "sending":  # what no node has yet
+    if place == "sending":  # a release that no node has yet
         with Connections() as connections:
             after = made_releases.build(cluster.inventory, connections, "new")
     with load:
@@ -267,7 +267,7 @@ def test_what_a_killed_controller_left_is_rolled_back(place: str, cluster: Clust
 
 
 def killed_at(place: str, cluster: Cluster, *words: str) -> None:
-    """An operation whose controller dies as soon as it has told that it is there."""
+    """Runs an operation and kills its controller as soon as it reports this step."""
     worker, server = (
         "|".join(host.name for host in cluster.inventory.hosts(group)) for group in ("workers", "app_servers")
     )
@@ -277,7 +277,7 @@ def killed_at(place: str, cluster: Cluster, *words: str) -> None:
 
 
 def require_told_of(release: str) -> None:
-    """What `bulkhead status` says of a deploy that was cut short, as soon as it reaches who knows."""
+    """Checks that `bulkhead status` reports the interrupted deploy as soon as it can read the ledger."""
     whats: list[str] = []
 
     def tells() -> bool:
@@ -292,15 +292,17 @@ def require_told_of(release: str) -> None:
 
 
 def require_of_the_moment(loss: Sample, *broken: float) -> None:
-    """That what was lost was under way while something broke, or began before its consequences were over. A
-    long answer may have begun before, and ends later."""
+    """Checks that a lost request was in flight during the fault, or began before the recovery ended.
+
+    A long response may begin before the fault and end after it.
+    """
     assert any(loss.ended > moment - 1 and loss.at < moment + REQUEST_SECONDS for moment in broken), (
         f"{loss}: nothing was broken in that moment"
     )
 
 
 def drained_on(cluster: Cluster, server: str, balancers: Sequence[str] = ()) -> dict[str, bool]:
-    """Whether each load balancer has it drained in every pool of HTTP, as its own words are."""
+    """Whether each load balancer reports the server as drained in every HTTP pool."""
     names = balancers or [host.name for host in cluster.inventory.hosts("load_balancers")]
     wanted = {f"pool_{pool}/{server} drain" for pool in cluster.inventory.checked_application().http_pools}
     return {
@@ -315,7 +317,7 @@ def drained_on(cluster: Cluster, server: str, balancers: Sequence[str] = ()) -> 
 @only_long  # clusters with one server are small
 @pytest.mark.usefixtures("requests_only")
 def test_with_a_single_server_nothing_is_lost_either(cluster: Cluster, load: Load) -> None:
-    """The only server that serves is swapped in place; the others stay as an operator left them: drained."""
+    """The only active server is swapped in place. The others stay drained, as the operator left them."""
     single, *others = cluster.servers
     after = cluster.other()
     for host in others:
@@ -351,7 +353,7 @@ def test_two_at_once_and_ctrl_c_twice(cluster: Cluster, load: Load) -> None:
         )
         for _ in range(2):
             first.process.send_signal(signal.SIGINT)
-            time.sleep(0.5)  # an operator's second stroke; there is nothing to wait for between the two
+            time.sleep(0.5)  # the operator's second keystroke; there is no condition to wait for
         assert first.end() == CANCELLED, first.told
         assert "bulkhead deploy --resume" in first.told
         cluster.done("rollback", before, "--yes")
@@ -364,7 +366,7 @@ def test_two_at_once_and_ctrl_c_twice(cluster: Cluster, load: Load) -> None:
 
 @contextmanager
 def deploying(cluster: Cluster, release: str, pattern: str) -> Iterator[Running]:
-    """A deploy that has just told of `pattern`."""
+    """A deploy that has just printed `pattern`."""
     with Running("deploy", release, *NO_BAKE) as running:
         running.until(pattern)
         yield running
@@ -375,8 +377,9 @@ def deploying(cluster: Cluster, release: str, pattern: str) -> Iterator[Running]
 def test_load_balancers_reload_restart_and_die_in_mid_deploy(
     cluster: Cluster, load: Load, nodes: Nodes
 ) -> None:
-    """While one server is drained all of them are reloaded; while the next one is, all but one are restarted,
-    and then that one is killed. A whole server lies between the two: a reload's losses are no restart's."""
+    """Reloads all load balancers while one server is drained. While the next server is drained, restarts all
+    but one and then kills that one. A whole server's switch separates a reload's losses from a restart's.
+    """
     after = cluster.other()
     victim, *others = [host.name for host in cluster.inventory.hosts("load_balancers")]
     drained = rf"({'|'.join(cluster.servers)}): drained"
@@ -392,10 +395,11 @@ def test_load_balancers_reload_restart_and_die_in_mid_deploy(
         assert running.end() == 0, running.told
     print(f"{load.requests} requests, lost {load.lost}, longest without an answer {load.longest_gap:.1f} s")
     for loss in load.losses:
-        # Who restarts or dies ends its connections, which is no doing of the deploy. A reload ends none.
+        # A restart or crash of a load balancer cuts connections, regardless of the deploy. A reload cuts
+        # none.
         require_of_the_moment(loss, restarted, killed)
     assert cluster.release() == after
-    start(nodes, victim)  # and it takes no mark of that time along
+    start(nodes, victim)  # it must not bring back an old drain mark
     for server in cluster.servers:
         wait_until(
             lambda server=server: not any(drained_on(cluster, server).values()),
@@ -421,12 +425,12 @@ def test_a_drained_server_stays_drained_whatever_the_load_balancers_do(
         assert drained_on(cluster, drained, balancers[1:]) == dict.fromkeys(balancers[1:], True)
     finally:
         cluster.done("undrain", drained, "--yes")
-    # It was down while the mark went, and its own disk still has it.
+    # It was down when the mark was removed, so the mark is still on its disk.
     start(nodes, balancers[0])
     wait_until(lambda: not any(drained_on(cluster, drained).values()), WELL_SECONDS, "no mark is left")
 
 
-@only_long  # a bad release takes the same way back
+@only_long  # a bad release tests the same rollback
 @pytest.mark.usefixtures("requests_only")
 def test_an_app_server_dies_in_mid_batch(cluster: Cluster, load: Load, nodes: Nodes) -> None:
     before, after = cluster.release(), cluster.other()
@@ -453,9 +457,9 @@ def test_an_app_server_dies_in_mid_batch(cluster: Cluster, load: Load, nodes: No
 
 # --- bad releases -------------------------------------------------------------------------------------------
 
-# Those that are found out before they have answered anybody, and those that cost their canary something.
+# Flaws detected before the release serves any user, and flaws that affect requests to the canary.
 UNSEEN, SEEN = ("never ready", "never starts", "migration fails"), ("answers 500", "leaks")
-# In the short form the scenario `gunicorn` has those that are found out unseen, on a single node.
+# In the short form, the scenario `gunicorn` covers the UNSEEN flaws on a single node.
 
 
 @contextmanager
@@ -473,7 +477,7 @@ def flaw_on_nodes(flaw: str, cluster: Cluster) -> Iterator[None]:
 @pytest.mark.parametrize("flaw", shortened((*UNSEEN, *SEEN), ("answers 500",)))
 def test_a_release_that_is_bad_undoes_itself(flaw: str, cluster: Cluster, load: Load) -> None:
     before = cluster.release()
-    # Django would note a migration as done that fails only under one of the flaws.
+    # If the migration failed under only one flaw, Django would record it as applied under the others.
     name = flaw if flaw == "migration fails" else "flawed"
     with Connections() as connections, flaw_on_nodes(flaw, cluster):
         bad = made_releases.build(cluster.inventory, connections, name)
@@ -500,7 +504,7 @@ def test_a_release_that_is_bad_undoes_itself(flaw: str, cluster: Cluster, load: 
     answered = sum(count for (_, release), count in load.releases.items() if release == bad)
     assert load.lost <= answered + len(met), load.told
     for loss in load.losses:
-        # An answer that HAProxy gives in the place of a dead server names nobody.
+        # A response that HAProxy sends for a dead server names no release.
         assert loss.release in (bad, ""), str(loss)
     assert "Users' requests to switched servers" in done.stderr + done.stdout
 

@@ -1,5 +1,7 @@
-"""Drills on the whole cluster: real faults, a real load, and everything as it was before. Whether a gap was
-within its budget is the machine's as well: the report says it, and no test asks for it."""
+"""Drills on the whole cluster, with real faults and real load. Each must restore the previous state.
+
+Whether a gap is within its budget also depends on the machine. The report shows it, but no test asserts it.
+"""
 
 import re
 import signal
@@ -18,7 +20,7 @@ from tests.scenario import only_long, shortened, wait_until
 SHORT = ("lb.freeze",)
 SECONDS = 4
 DRAIN = "--drain-deadline=2"  # sessions of the database do not end by themselves
-# The lock of a controller that dies ends with its lease; test_lock waits for a whole one.
+# A dead controller's lock expires with its lease. test_lock waits for a lease of full length.
 LEASE_SECONDS = 30
 WITH_SHORT_LEASE = f"""\
 from bulkhead import lock
@@ -47,7 +49,7 @@ def test_a_drill_is_judged_and_leaves_nothing_behind(name: str, fab: Fab) -> Non
 
 @only_long
 def test_a_drill_whose_controller_dies_ends_by_itself_and_is_told(fab: Fab) -> None:
-    """Its lock ends with its lease: nobody takes it away here."""
+    """The lock expires with its lease: this test does not remove it."""
     running = subprocess.Popen(
         [sys.executable, "-c", WITH_SHORT_LEASE, "drill", "lb.kill-haproxy", "--duration=60", "--yes"],
         cwd=project(),

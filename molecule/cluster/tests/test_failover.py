@@ -1,10 +1,9 @@
-"""Virtual addresses between the load balancers: planned moves that clients do not notice, faults that they
-notice for a moment, and operations that are cut short. Each test prints what clients asked for, what they
-lost, and who had which address when.
+"""Virtual addresses on the load balancers: planned moves that clients do not notice, faults that they notice
+briefly, and interrupted operations. Each test prints the requests, the losses and each change of owner.
 
-Short form: each public address there and back, a move of the internal one, a restart, busy cores, no
-way to the back ends, no connection and no disk left; the scenario `keepalived` and test_drill prove faults of
-load balancers. Long form: everything, and 20 moves.
+Short form: each public address there and back, a move of the internal one, a restart, busy cores, unreachable
+back ends, exhausted connections and a full disk. The scenario `keepalived` and test_drill cover load balancer
+faults. Long form: everything, and 20 moves.
 """
 
 import itertools
@@ -32,19 +31,19 @@ from bulkhead.status.outside import client_context, public_name
 from tests.flood import flood
 from tests.scenario import LONG, only_long, shortened, stays, wait_until
 
-# Above the longest of the load's answers; HAProxy's replaced workers live longer.
+# Longer than the load's longest response, and shorter than the lifetime of HAProxy's old workers.
 DEADLINE = 40
 SHORT_DEADLINE = 12
 MOVED_SECONDS = 30
 WELL_SECONDS = 180
-# What nobody may notice for longer, on few cores beside the whole cluster; bench/failover has the goal.
+# The longest outage allowed when the whole cluster shares a few cores. bench/failover has the goal.
 GAP_SECONDS = 3.0
-# A frozen owner's addresses end by its kernel's clock, and a cut is settled by the witnesses.
+# A frozen owner's kernel lets its addresses expire, and the witnesses resolve a partition.
 BOTH_SECONDS = 2.0
-# Two nodes are looked at one after the other: a change between the two looks is none.
+# The two nodes are polled in turn, so a move between the two polls is not a real overlap.
 LOOK_SECONDS = 0.15
-LASTS_SECONDS = 3  # whether it lasts: several times what an election takes
-ASIDE = "bulkhead_test"  # the table of nftables that cuts a way
+LASTS_SECONDS = 3  # time to check stability: several times as long as an election
+ASIDE = "bulkhead_test"  # the nftables table that blocks traffic
 
 
 @pytest.fixture
@@ -69,14 +68,14 @@ def begun(fab: Any) -> None:
 
 @pytest.fixture(autouse=True)
 def home(fab: Any, balancers: list[str]) -> Iterator[None]:
-    """Every address is where the inventory wants it after a test, and nothing is left."""
+    """After a test, every address is on the owner that the inventory names, and nothing is left behind."""
     yield
     wait_well(fab, WELL_SECONDS)
     wait_until(lambda: left_on(balancers) == {}, MOVED_SECONDS, "no hand-over is left")
 
 
 def left_on(balancers: Sequence[str]) -> dict[str, Any]:
-    """What a hand-over added to the nodes and is still there."""
+    """The leftovers of a hand-over on the nodes."""
     found = {}
     for host in balancers:
         told = json.loads(on_node(host, f"sudo {HAND_OVER} tell"))
@@ -105,7 +104,7 @@ def internal(inventory: Inventory) -> VirtualAddress:
 
 
 def hold_invariants(fab: Any) -> None:
-    """A neighbour that looked at the moment of the move hears of it again a second later."""
+    """Retries: a neighbour that resolved the address during the move is updated a second later."""
     told: list[str] = []
 
     def holds() -> bool:
@@ -126,7 +125,7 @@ def hold_invariants(fab: Any) -> None:
 def test_planned_moves_there_and_back_lose_nothing(
     inventory: Inventory, fab: Any, loads: Callable[[], Load], owners: Owners
 ) -> None:
-    """New connections, connections that are kept, writes, and answers that last longer than a move."""
+    """Covers new connections, keep-alive connections, writes, and responses that outlast a move."""
     rounds = 20 if LONG else 2
     requests = lost = streams = 0
     began = time.monotonic()
@@ -152,7 +151,7 @@ def test_planned_moves_there_and_back_lose_nothing(
 
 @only_long  # planned moves with all kinds of clients run in each form
 def test_a_long_answer_over_http2_goes_on(inventory: Inventory, fab: Any) -> None:
-    """Its connection is one that HAProxy asks its client to end, with an answer still on its way."""
+    """HAProxy asks the client to close the connection while a response is still in flight."""
     address = public(inventory)[0]
     ask = (
         "curl --silent --show-error --max-time 50 --http2 --cacert /etc/bulkhead/pki/ca.crt "
@@ -177,7 +176,7 @@ def test_a_long_answer_over_http2_goes_on(inventory: Inventory, fab: Any) -> Non
 def test_the_internal_address_moves_and_no_committed_row_is_lost(
     inventory: Inventory, fab: Any, public_addresses: Any, token: str, outside: Any
 ) -> None:
-    """Sessions of PostgreSQL do not end by themselves: they are cut at the deadline and counted apart."""
+    """PostgreSQL sessions do not end by themselves: they are cut at the deadline and counted separately."""
     name = internal(inventory).name
     writer = Writer(f"https://{public_addresses[0].address}", token, client_context(inventory))
     thread = Thread(target=writer.run, daemon=True)
@@ -204,7 +203,7 @@ def test_the_internal_address_moves_and_no_committed_row_is_lost(
 def test_work_on_a_load_balancer_loses_nothing(
     name: str, inventory: Inventory, fab: Any, loads: Callable[[], Load], balancers: list[str]
 ) -> None:
-    """On one without the internal address, whose sessions would be cut."""
+    """Uses a load balancer without the internal address, because sessions on that address would be cut."""
     host = next(each for each in balancers if each != internal(inventory).owner)
     with loads() as load:
         wait_begun(load)
@@ -230,7 +229,7 @@ def test_a_hand_over_whose_controller_dies_ends_by_itself(
         # The kept address outlives the rest by 5 s, and a hold ends 10 s after it was set.
         took = wait_until(lambda: left_on(balancers) == {}, SHORT_DEADLINE + MOVED_SECONDS, "nothing is left")
     print(f"nothing left {took:.1f} s after the controller was killed; {load.told}")
-    # Nobody was there to ask those who keep a connection for a new one, so theirs ended with the deadline.
+    # No controller asked keep-alive clients to reconnect, so their connections were cut at the deadline.
     assert {loss.kind for loss in load.losses} <= {"kept", "write"}, load.told
     hold_invariants(fab)
 
@@ -238,10 +237,10 @@ def test_a_hand_over_whose_controller_dies_ends_by_itself(
 # --- faults -------------------------------------------------------------------------------------------------
 
 FAULTS: dict[str, tuple[str, float]] = {
-    # What happens on the owner of the first public address, and for how long that may have two owners.
+    # The fault on the owner of the first public address, and how long the address may have two owners.
     "HAProxy hangs": ("sudo systemctl kill -s STOP haproxy", LOOK_SECONDS),
     "HAProxy killed": ("sudo systemctl kill -s KILL haproxy", LOOK_SECONDS),
-    # Nobody takes its addresses away until systemd has started it anew.
+    # Its addresses stay until systemd has restarted it.
     "keepalived killed": ("sudo systemctl kill -s KILL keepalived", BOTH_SECONDS),
     "frozen": ("", BOTH_SECONDS),
     "power off": ("", BOTH_SECONDS),
@@ -273,7 +272,7 @@ def test_a_fault_is_over_in_a_moment(
                 nodes.kill(victim)
             else:
                 on_node(victim, command)
-            if fault != "keepalived killed":  # it may be back before anybody misses it
+            if fault != "keepalived killed":  # it may restart before its peer notices
                 wait_until(
                     lambda: all(
                         owners.now(each.name) not in ((victim,), ()) for each in inventory.virtual_addresses
@@ -281,10 +280,10 @@ def test_a_fault_is_over_in_a_moment(
                     MOVED_SECONDS,
                     f"every address away from {victim}",
                 )
-            time.sleep(LASTS_SECONDS)  # whether it lasts
+            time.sleep(LASTS_SECONDS)  # check that the state is stable
             if fault == "frozen":
                 nodes.thaw(victim)
-                time.sleep(LASTS_SECONDS)  # and whether it wins anything back
+                time.sleep(LASTS_SECONDS)  # check that it takes no address back
                 assert victim not in owners.now(address.name), owners.told(began)
             worst = {each.name: gaps.longest_of(each.name) for each in public(inventory)}
         print(f"{victim}, {fault}: longest time without an answer {worst}\n{owners.told(began)}")
@@ -302,7 +301,7 @@ def test_a_fault_is_over_in_a_moment(
 
 @contextmanager
 def cut(host: str, *others: str) -> Iterator[None]:
-    """Nothing comes to a node from these addresses."""
+    """Drops the packets from these addresses to a node."""
     addresses = ", ".join(others)
     rules = [f"add table inet {ASIDE}"]
     for hook, side in (("input", "saddr"), ("output", "daddr")):
@@ -321,7 +320,7 @@ def cut(host: str, *others: str) -> Iterator[None]:
 def test_a_cut_between_the_two_is_noticed_by_nobody(
     inventory: Inventory, loads: Callable[[], Load], owners: Owners, balancers: list[str]
 ) -> None:
-    """Both see the witnesses, by whom each hears that the other lives."""
+    """Both reach the witnesses, and learn from them that the other is alive."""
     if not inventory.hosts("witnesses"):
         pytest.skip("this environment has no witnesses")
     own = {host.name: host.node_address for host in inventory.hosts("load_balancers")}
@@ -329,9 +328,9 @@ def test_a_cut_between_the_two_is_noticed_by_nobody(
         wait_begun(load)
         began = time.monotonic()
         with cut(balancers[0], own[balancers[1]]):
-            time.sleep(2 * LASTS_SECONDS)  # whether anything moves
+            time.sleep(2 * LASTS_SECONDS)  # check that nothing moves
             during = {each.name: owners.now(each.name) for each in inventory.virtual_addresses}
-        time.sleep(LASTS_SECONDS)  # nor when it heals
+        time.sleep(LASTS_SECONDS)  # nothing may move when the partition heals either
     print(f"cut between {' and '.join(balancers)}:\n{owners.told(began)}")
     for each in inventory.virtual_addresses:
         assert during[each.name] == owners.now(each.name) == (each.owner,), owners.told(began)
@@ -343,7 +342,7 @@ def test_a_cut_between_the_two_is_noticed_by_nobody(
 def test_who_hears_nobody_gives_its_addresses_up(
     inventory: Inventory, owners: Owners, balancers: list[str]
 ) -> None:
-    """Neither the other nor the witnesses, but its clients still: they must not be split over two."""
+    """It loses its peer and the witnesses, but not its clients. They must not be split over two owners."""
     witnesses = [host.node_address for host in inventory.hosts("witnesses")]
     if not witnesses:
         pytest.skip("this environment has no witnesses")
@@ -361,15 +360,15 @@ def test_who_hears_nobody_gives_its_addresses_up(
                 MOVED_SECONDS,
                 f"{address.name} away from {lonely}",
             )
-            time.sleep(LASTS_SECONDS)  # whether it lasts
-        time.sleep(LASTS_SECONDS)  # nor does it come back by itself
+            time.sleep(LASTS_SECONDS)  # check that the state is stable
+        time.sleep(LASTS_SECONDS)  # the address must not move back by itself
     print(f"{lonely} hears nobody:\n{owners.told(began)}")
     assert owners.now(address.name) == tuple(host for host in balancers if host != lonely)
     assert owners.both_seconds(address.name) < BOTH_SECONDS, owners.told(began)
 
 
 def test_busy_load_balancers_keep_their_addresses(owners: Owners, balancers: list[str]) -> None:
-    """As many loops as there are cores, twice, on both: no address moves without a cause."""
+    """Runs two busy loops per core on both load balancers. No address may move."""
     loops = shlex.quote("for n in $(seq $((2 * $(nproc)))); do while :; do :; done & done; wait")
     with owners:
         wait_until(lambda: owners.samples > 50, MOVED_SECONDS, "the watch has begun")
@@ -403,7 +402,7 @@ def test_who_reaches_no_application_server_keeps_its_addresses_until_they_are_mo
 def test_a_flood_of_connections_moves_nothing(
     inventory: Inventory, loads: Callable[[], Load], owners: Owners
 ) -> None:
-    """More than a load balancer takes, on both public ports of one."""
+    """Opens more connections than a load balancer accepts, on both of its public ports."""
     with owners:
         wait_until(lambda: owners.samples > 50, MOVED_SECONDS, "the watch has begun")
         began = time.monotonic()
@@ -418,7 +417,7 @@ def test_a_flood_of_connections_moves_nothing(
 
 @contextmanager
 def full(host: str) -> Iterator[None]:
-    """What its services write to has no room left. The rest of its disk is this machine's."""
+    """Fills the directories that the node's services write to. The rest of its disk is this machine's."""
     each = "for place in /run /var/log/journal; do"
     try:
         on_node(

@@ -1,5 +1,6 @@
-"""Any one node is lost, and the addresses go on answering; the leader of PostgreSQL is lost, and no committed
-row is, nor any reader's answer. Short form: a load balancer; long form: every node."""
+"""The addresses keep serving when any one node is lost. Losing the PostgreSQL leader loses no committed row
+and fails no read. Short form: a load balancer; long form: every node.
+"""
 
 import json
 import time
@@ -17,13 +18,13 @@ from bulkhead.operations.drills.load import Load, everything
 from bulkhead.status.outside import client_context
 from tests.scenario import only_long, shortened, wait_until
 
-# What the first issue promises to a user of the cluster.
+# The recovery time promised to users of the cluster.
 ANSWERS_WITHIN_SECONDS = 10
 WRITES_WITHIN_SECONDS = 35
 
 
 def answered(outside: Any, address: str, path: str) -> str:
-    """What a request got, in words: "200 of app1"."""
+    """Describes a request's result: "200 of app1"."""
     try:
         answer = outside.get(path, address=address)
     except (OSError, HTTPException) as error:
@@ -37,7 +38,7 @@ def answers(outside: Any, address: str, path: str) -> bool:
 
 @pytest.mark.parametrize(
     "host",
-    # The leader has a test of its own.
+    # The leader has a separate test.
     shortened(["lb1", "lb2", "app1", "app2", "builder1", "replica", "leader"], short=("lb1",)),
 )
 def test_the_addresses_answer_with_any_one_node_lost(
@@ -54,7 +55,7 @@ def test_the_addresses_answer_with_any_one_node_lost(
             f"{address.name} answers without {name}",
         )
         print(f"{name} lost: {address.name} answered {seconds:.1f} s later")
-    # One answer may be the other server's luck; from now on nobody may meet the dead one.
+    # One request may reach the healthy server by chance. From now on, none may reach the dead one.
     for address in public_addresses:
         told = [answered(outside, address.address, "/api/repositories") for _ in range(50)]
         lost = {number: words for number, words in enumerate(told) if not words.startswith("200 ")}
@@ -67,7 +68,7 @@ def test_the_addresses_answer_with_any_one_node_lost(
 def test_a_lost_database_connection_costs_no_reader_an_answer(
     inventory: Any, public_addresses: Any, fab_well: Any
 ) -> None:
-    """As when the primary moves, or a load balancer with them: here all of them at once, five times."""
+    """Cuts all database connections at once, five times, as a primary or load balancer failover does."""
     leader = json.loads(fab_well("status", "--json").stdout)["database"]["leader"]
     end_all = (
         "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity"
@@ -82,7 +83,7 @@ def test_a_lost_database_connection_costs_no_reader_an_answer(
 
 @dataclass
 class Writer:
-    """Makes numbered repositories through a public address, one after the other, until told to stop."""
+    """Creates numbered repositories through a public address, one at a time, until it is stopped."""
 
     url: str
     token: str
@@ -115,7 +116,7 @@ class Writer:
 
 
 def repositories(outside: Any, address: str) -> set[str]:
-    """The names of all that are there."""
+    """The names of all repositories."""
     present: set[str] = set()
     page: str | None = "/api/repositories"
     while page:

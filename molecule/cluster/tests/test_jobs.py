@@ -1,5 +1,7 @@
-"""Background work, from the page to the worker, with all well and with a host of these tiers lost: what was
-acknowledged is done."""
+"""Background jobs, from the web page to the worker.
+
+Every acknowledged job runs, both in a healthy cluster and when a host of these tiers is lost.
+"""
 
 import http.cookiejar
 import json
@@ -19,14 +21,14 @@ from tests.scenario import only_long, wait_until
 
 JOBS_DONE_SECONDS = 120
 LEASE_SECONDS = 60
-# A message that no broker takes costs a request 3 s at most (scenario celery proves it); this is for a busy
-# machine.
+# A request waits at most 3 s if no broker accepts its message (see the scenario `celery`). This limit allows
+# for a busy machine.
 REQUEST_SECONDS = 30
 REPOSITORIES = 10
 
 
 class Browser:
-    """Pages of the forge, as a person's browser asks for them: cookies, and forms that were shown before."""
+    """Requests the forge's pages as a browser does: keeps cookies, and loads a form before submitting it."""
 
     def __init__(self, url: str, context: ssl.SSLContext) -> None:
         self._url = url
@@ -56,7 +58,7 @@ def browser(inventory: Any, public_addresses: Any) -> Browser:
 
 
 def announced(browser: Browser, names: list[str]) -> bool:
-    """The activity feed has them: a worker wrote that, and nobody else does."""
+    """Checks for them in the activity feed, which only workers write."""
     page = browser.get("/activity/")
     return all(f"made writer/{name}" in page for name in names)
 
@@ -77,9 +79,9 @@ def test_what_comes_by_the_clock_is_done(browser: Browser) -> None:
 
 
 def holder(workers: list[str]) -> str:
-    """The worker node whose scheduler acts."""
+    """The worker node with the active scheduler."""
     status = "systemctl show --property=StatusText --value 'forge-beat@*'"
-    # One that stands by names the one that "holds the lease" as well.
+    # A standby's status also contains "holds the lease", where it names the holder.
     return next((host for host in workers if on_node(host, status).startswith("holds the lease")), "")
 
 

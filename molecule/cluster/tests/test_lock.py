@@ -1,4 +1,4 @@
-"""One operation at a time: what happens to the next one, to a killed controller's, and to one that sleeps."""
+"""One operation at a time: a second operation, a killed controller and a suspended controller."""
 
 import json
 import subprocess
@@ -22,7 +22,7 @@ def tells_of(operation: str, status: str) -> bool:
     return any(what.startswith(f"{operation} by ") and "was interrupted" in what for what in findings)
 
 
-@only_long  # test_drill waits for the lease of one
+@only_long  # test_drill also waits for a killed controller's lease
 def test_a_killed_controller_leaves_a_trace_and_no_lock_for_long(inventory: Inventory, fab: Any) -> None:
     worker = inventory.hosts("workers")[0].name
     drain = f"drain {worker}"
@@ -54,7 +54,7 @@ def test_a_killed_controller_leaves_a_trace_and_no_lock_for_long(inventory: Inve
 
 
 class NoStore:
-    """The sleeper has not asked etcd since it fell asleep."""
+    """The controller has not contacted etcd since it was suspended."""
 
     def calls(self, *_calls: Any) -> list[dict[str, Any]]:
         raise Error("asleep")
@@ -74,7 +74,7 @@ def test_a_host_refuses_an_operation_that_slept_through_a_later_one(inventory: I
                 pass
         with locked(inventory, connections, "a later one") as later:
             later.run(app, "true", timeout_seconds=30)
-        # It believes that the lock is still its own; the host knows better.
+        # The controller assumes that it still holds the lock, but the host refuses it.
         sleeper = Actions(connections, Lock(NoStore(), "", token, now_seconds()))
         with pytest.raises(OvertakenError, match=app.name):
             sleeper.run(app, "touch /run/never", timeout_seconds=30)

@@ -1,4 +1,4 @@
-"""networkd is restarted on a load balancer that serves, as an upgrade of the package systemd does it."""
+"""Restarts networkd on an active load balancer, as an upgrade of the systemd package does."""
 
 import time
 
@@ -10,7 +10,7 @@ from bulkhead.operations.drills.lab import Nodes
 from tests.scenario import stays, wait_until
 
 BEGIN_SECONDS = 10
-LASTS_SECONDS = 3  # whether it lasts: several times what an election takes
+LASTS_SECONDS = 3  # time to check stability: several times as long as an election
 
 
 def test_a_restart_of_networkd_is_noticed_by_nobody(inventory: Inventory, nodes: Nodes, token: str) -> None:

@@ -22,14 +22,14 @@ def prefix() -> str:
 
 
 def jobs(host: str, prefix: str, which: str = "") -> int:
-    """How many there are, or how many of one kind (`succeeded=True`)."""
+    """Counts all jobs, or those of one kind (`succeeded=True`)."""
     query = f"Job.objects.filter(key__startswith='{prefix} ', {which}).count()"
     script = f"import django; django.setup(); from forge.jobs.models import Job; print({query})"
     return int(on_node(host, f'{RELEASE} run python -c "{script}"'))
 
 
 def making_jobs(host: str, prefix: str, options: str) -> subprocess.Popen[str]:
-    """As web requests make them, beside whatever else the test does."""
+    """Creates jobs in the background, as web requests do."""
     command = f"{RELEASE} run python manage.py forge_lab_jobs {prefix} {options}"
     return subprocess.Popen(
         ["ssh", "-F", str(SSH_CONFIG), host, command],
@@ -84,7 +84,7 @@ def test_a_worker_host_is_drained_and_comes_back_while_jobs_run(
         60,
         "bulkhead status tells of the drain, and of nothing that clients notice",
     )
-    # Neither a converge nor the operator's own hands start what was drained.
+    # Neither a converge nor a manual start runs drained workers.
     assert on_node(drained, f"{RELEASE} ensure") == "unchanged"
     units = on_node(drained, "systemctl list-units --all --plain --no-legend 'forge-queue-*' 'forge-beat@*'")
     assert " active " not in units, units

@@ -1,4 +1,4 @@
-"""Who has which virtual address, and for how long nobody answered at one: seen from outside the nodes."""
+"""Watches the owner and the outages of each virtual address from outside the nodes."""
 
 import contextlib
 import ctypes
@@ -15,12 +15,12 @@ from bulkhead.node.address_guard import Kernel
 
 SAMPLE_SECONDS = 0.02
 NETWORK_NAMESPACE = 0x40000000  # CLONE_NEWNET
-LOOPBACK = 1  # the number of lo: what is there is kept for older connections, and answers nobody
+LOOPBACK = 1  # the index of lo: an address there only serves older connections
 TRY_SECONDS = 0.3
 
 
 def kernel_of(process: str) -> Any:
-    """Addresses as the kernel has them in this process's network, also while the process stands still."""
+    """Reads the kernel's addresses in this process's network namespace, even while the process is frozen."""
     libc = ctypes.CDLL(None, use_errno=True)
     made: list[Any] = []
 
@@ -28,7 +28,7 @@ def kernel_of(process: str) -> Any:
         with open(f"/proc/{process}/ns/net", "rb") as place:
             if libc.setns(place.fileno(), NETWORK_NAMESPACE):
                 raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-        made.append(Kernel())  # a socket stays in the network that it was made in; the thread ends
+        made.append(Kernel())  # a socket stays in its namespace after the thread ends
 
     thread = threading.Thread(target=enter)
     thread.start()
@@ -49,7 +49,7 @@ class Beside:
             while not self._stop.is_set():
                 loop()
                 self._stop.wait(SAMPLE_SECONDS)
-        except Exception as problem:  # told at the end: who no longer looks has seen nothing
+        except Exception as problem:  # reported at the end: a failed watcher misses events
             self._problems.append(problem)
 
     def __enter__(self) -> "Beside":
@@ -71,7 +71,7 @@ class Beside:
 
 
 class Owners(Beside):
-    """Each change of who has what. `processes`: one process of each load balancer."""
+    """Records each change of an address's owner. `processes`: one process of each load balancer."""
 
     def __init__(self, processes: Mapping[str, str], addresses: Sequence[VirtualAddress]) -> None:
         super().__init__(self._look)
@@ -100,7 +100,7 @@ class Owners(Beside):
         return any(len(changes) > 1 for changes in self.changes.values())
 
     def both_seconds(self, name: str) -> float:
-        """For how long it had more than one owner, in all."""
+        """The total time for which the address had more than one owner."""
         changes = self.changes[name]
         ends = [at for at, _ in changes[1:]] + [time.monotonic()]
         return sum(end - at for (at, owners), end in zip(changes, ends, strict=True) if len(owners) > 1)
@@ -114,9 +114,10 @@ class Owners(Beside):
 
 
 class Gaps(Beside):
-    """New connections to each address, one after the other: the longest time in which none was answered.
+    """Opens one connection after another to each address, and measures the longest time without a response.
 
-    Port 80, where the load balancer answers by itself: what happens behind it does not count here."""
+    It uses port 80, where the load balancer itself responds, so back ends do not affect the result.
+    """
 
     def __init__(self, addresses: Sequence[VirtualAddress]) -> None:
         super().__init__(*(lambda each=each: self._ask(each) for each in addresses))

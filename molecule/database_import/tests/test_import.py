@@ -1,5 +1,6 @@
-"""A PostgreSQL 15 that Bulkhead did not build moves into the cluster, back, and there again, while a client
-writes numbered rows. The tests are one story, in this order."""
+"""Moves a PostgreSQL 15 that Bulkhead did not build into the cluster, back, and in again, while a client
+writes numbered rows. The tests depend on each other and run in this order.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +25,7 @@ SECRETS = yaml.safe_load((STATE / "inventory/group_vars/all/secrets.yml").read_t
 OLD = "198.18.32.90"
 MEMBERS = {"db1": "198.18.32.41", "db2": "198.18.32.42", "db3": "198.18.32.43"}
 URL = f"postgresql://mover@{OLD}/shop?sslmode=require"
-# A pause is a part of a second, and a client needs another one to connect again. These nodes share two cores.
+# The pause takes under a second, and so does the client's reconnect. These nodes share two cores.
 LONGEST_GAP_SECONDS = 5
 FAILOVER_SECONDS = 35
 INDEXES = "SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' ORDER BY indexname"
@@ -67,7 +68,7 @@ def well(*words: str) -> str:
 
 
 def sql(host: str, statement: str, database: str = "") -> str:
-    """As the superuser on the host itself."""
+    """Runs SQL as the superuser on the host itself."""
     database = database or ("shop" if host == "old1" else "forge")
     psql = f"cd / && sudo -u postgres psql --no-psqlrc -qtA -d {database} -c {shlex.quote(statement)}"
     return str(testinfra.get_host(f"ansible://{host}").check_output(psql)).strip()
@@ -76,7 +77,7 @@ def sql(host: str, statement: str, database: str = "") -> str:
 def leads(name: str) -> bool:
     try:
         return sql(name, "SELECT pg_is_in_recovery()") == "f"
-    except AssertionError:  # it starts again, after a switchover
+    except AssertionError:  # it restarts after a switchover
         return False
 
 
@@ -87,7 +88,7 @@ def leader() -> str:
 class Numbers(Rows):
     @property
     def databases(self) -> list[int]:
-        """Those that the client wrote to, in order."""
+        """The databases that the client wrote to, in order."""
         return [place for place, _ in itertools.groupby(self.places.values())]
 
     def missing(self, host: str) -> set[int]:
@@ -152,7 +153,7 @@ def test_the_copy_follows_and_a_rehearsal_disturbs_nobody() -> None:
 
 
 def switch_over() -> None:
-    """Another member leads, once it knows how far the other side has read."""
+    """Switches to another leader once that member knows how far the other side has read."""
     old = leader()
     slots = sql(old, "SELECT count(*) FROM pg_replication_slots WHERE failover")
     ready = "SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT temporary"
@@ -178,7 +179,7 @@ def test_a_switch_that_dies_leaves_the_users_where_they_are() -> None:
             assert session.stdin
             session.stdin.write("BEGIN; UPDATE remarks SET remark = 'open' WHERE customer = 1;\n")
             session.stdin.flush()
-            # Looks on the host itself: the switch waits for 3 s, and then lets the writers go on for as long.
+            # Poll on the host itself: the switch waits for 3 s, and then lets the writers continue for 3 s.
             waiting = "SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '^LOCK'"
             loop = f'until psql --no-psqlrc -qtA shop -c "{waiting}" | grep -q .; do sleep 0.1; done'
             now = leader()
@@ -223,7 +224,7 @@ def test_the_users_move_and_return_and_move_for_good() -> None:
     assert numbers.longest_gap < FAILOVER_SECONDS
     assert numbers.missing(leader()) == set()
     wait_until(lambda: not numbers.missing("old1"), 30, "the old database follows")
-    # Triggers ran once, where the user was.
+    # Triggers ran only once, on the side that the user wrote to.
     orders = "SELECT sum(total) FROM orders"
     assert sql(leader(), orders) == sql("old1", orders)
 

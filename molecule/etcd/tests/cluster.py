@@ -1,4 +1,4 @@
-"""The scenario's cluster as a client sees it: etcd's JSON gateway, and its nodes' power switch."""
+"""Client helpers for the scenario's cluster: etcd's JSON gateway, and stopping and starting nodes."""
 
 import base64
 import json
@@ -22,7 +22,7 @@ TLS = ssl.create_default_context(cadata=SECRETS["pki_ca_certificate"])
 
 
 class RefusedError(Exception):
-    """etcd's own words."""
+    """A refusal, with etcd's error message."""
 
 
 def encode(text: str) -> str:

@@ -1,4 +1,4 @@
-"""Who may read and write what."""
+"""Read and write permissions."""
 
 import http.client
 

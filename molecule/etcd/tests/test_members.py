@@ -39,7 +39,7 @@ class Writer:
                 try:
                     tokens[member] = tokens.get(member) or sign_in("operator", member)
                     put(tokens[member], "/bulkhead/number", str(self.written + 1), member)
-                except Exception:  # a member that restarts has many ways to say no; the next one is asked
+                except Exception:  # a restarting member can fail in many ways; try the next one
                     tokens.pop(member, None)
                     continue
                 self.written += 1
@@ -65,7 +65,7 @@ def test_a_member_that_is_killed_is_not_missed_and_comes_back(member: str) -> No
     others = [other for other in MEMBERS if other != member]
 
     def written() -> bool:
-        # What is asked while the leader dies may wait for an answer that never comes: ask again.
+        # A request sent while the leader dies may never get a response, so retry.
         try:
             put(sign_in("operator", others[0]), "/bulkhead/while-away", member, others[0])
         except (OSError, RefusedError):
@@ -103,7 +103,7 @@ def test_a_change_restarts_one_member_at_a_time_and_a_lost_disk_joins_anew() -> 
         run = converge("--extra-vars", '{"etcd_quota_megabytes": 640}')
     assert run.returncode == 0, run.stdout[-4000:]
     print(f"{writer.written} writes during the run, longest gap {writer.longest_gap:.1f} s")
-    assert writer.longest_gap < 20  # then Patroni's lease would end
+    assert writer.longest_gap < 20  # Patroni's lease would expire after this
     assert get(sign_in("operator", "etcd3"), "/bulkhead/number", "etcd3") == str(writer.written)
 
 

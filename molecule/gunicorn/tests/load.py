@@ -1,4 +1,4 @@
-"""Runs on the load balancer: asks through HAProxy until its input ends, then tells as JSON what came back."""
+"""Runs on the load balancer: sends requests through HAProxy until stdin closes, then prints JSON results."""
 
 import collections
 import http.client
@@ -29,7 +29,7 @@ def ask(connection, method):
 
 
 def client(kept, method):
-    """One client; what cannot be answered is lost, since nothing here asks twice."""
+    """One client. It never retries, so every failed request counts as lost."""
     connection = http.client.HTTPConnection(*ADDRESS, timeout=20)
     while not stop.is_set():
         try:

@@ -1,4 +1,4 @@
-"""What the tests share: releases made of the example, the node's program, and a load through HAProxy."""
+"""Shared helpers: releases of the example, the node's release program, and load through HAProxy."""
 
 import dataclasses
 import json
@@ -28,7 +28,7 @@ LOAD_SECONDS_LIMIT = 600
 
 @dataclass
 class Load:
-    """What the clients saw."""
+    """The clients' results."""
 
     requests: int = 0
     failures: list[str] = field(default_factory=list)
@@ -46,7 +46,7 @@ class Cluster:
     # --- releases ---
 
     def inventory_of(self, name: str, **files: str) -> Inventory:
-        """The inventory with a source of its own: the example and the given files."""
+        """The inventory with a separate source: the example and the given files."""
         source = STATE / "sources" / name
         shutil.rmtree(source, ignore_errors=True)
         shutil.copytree(FILES / self.inventory.application["source"], source)
@@ -57,12 +57,12 @@ class Cluster:
         return dataclasses.replace(self.inventory, application=application)
 
     def deployable(self, name: str, **files: str) -> Inventory:
-        """The same for a deploy: the HAProxy of these tests is a plain one, which knows no marks."""
+        """The same inventory for a deploy: these tests use a plain HAProxy without drain marks."""
         found = self.inventory_of(name, **files)
         return dataclasses.replace(found, groups={**found.groups, "load_balancers": ()})
 
     def release(self, name: str, **files: str) -> Release:
-        """Built (or out of the store) and received by the node."""
+        """Builds a release, or takes it from the store, and sends it to the node."""
         release = find_or_build(self.inventory_of(name, **files), self.connections, print)
         self.receive(release, release.manifest.sha256)
         return release
@@ -99,7 +99,7 @@ class Cluster:
     def stream(
         self, seconds: int, url: str = "http://127.0.0.1:8080/stream", options: str = ""
     ) -> Callable[[], str]:
-        """A long response that has begun; what is returned waits for its end and gives all that came."""
+        """Starts a long response. Returns a function that waits for its end and returns its content."""
         curl = f"curl --silent --include --no-buffer {options} '{url}?seconds={seconds}'"
         command = ["ssh", "-F", str(STATE / "ssh_config"), "builder1", curl]
         process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
@@ -114,7 +114,7 @@ class Cluster:
         return rest
 
     def ask(self, path: str, port: int, options: str = "") -> Result:
-        """The server itself, as a load balancer of the cluster."""
+        """Sends a request directly to the server, as a load balancer of the cluster does."""
         pki = "--cacert {0}/ca.crt --cert {0}/node.crt --key {0}/node.key".format("/etc/bulkhead/pki")
         where = f"--resolve app1:{port}:198.18.16.21"
         return self.get(path, where=f"https://app1:{port}", options=f"{pki} {where} {options}")
@@ -130,7 +130,7 @@ class Cluster:
         assert found == release, f"{release} does not serve, but: {found}"
 
     def wait_ssh(self, seconds: float = 60) -> None:
-        """After a boot: sshd may come later than the application."""
+        """Waits for sshd, which may start later than the application after a boot."""
         limit = time.monotonic() + seconds
         while True:
             try:
@@ -146,7 +146,7 @@ class Cluster:
 
     @contextmanager
     def load(self) -> Iterator[Load]:
-        """Clients with kept and with new connections while the block lasts; the figures are there after."""
+        """Runs clients with keep-alive and new connections during the block. Results are ready after it."""
         seen = Load()
         self.connections.put(self.builder, Path(__file__).parent / "load.py", "/run/load.py")
         program = f"exec python3 /run/load.py {LOAD_SECONDS_LIMIT}"

@@ -1,8 +1,8 @@
-"""Runs on the load balancer: clients that send or read a few bytes at a time, while a file is there.
+"""Runs on the load balancer: clients that send or read a few bytes at a time, while FILE exists.
 
     slow_clients.py COUNT send|read FILE
 
-Prints in the end what those that sent were answered, as JSON.
+At the end it prints the responses to the sending clients, as JSON.
 """
 
 import json
@@ -13,7 +13,7 @@ import threading
 import time
 
 ADDRESS = ("127.0.0.1", 8080)
-BODY = 100_000  # more than a load balancer keeps itself
+BODY = 100_000  # more than a load balancer buffers
 count, way, file = int(sys.argv[1]), sys.argv[2], sys.argv[3]
 answers = []
 

@@ -13,7 +13,7 @@ testinfra_hosts = ["local://"]
 
 
 def headers(told: str) -> dict[str, str]:
-    """By curl's `--include`, which ends each line as it came."""
+    """Parses the output of `curl --include`, which keeps the original line endings."""
     lines = told.replace("\r", "").partition("\n\n")[0].splitlines()[1:]
     return {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
 

@@ -1,6 +1,6 @@
 """Websockets and event streams of an ASGI pool, through the load balancer and both proxies of the server.
 
-The pool `live` has 2 places for requests, and ends a request after 15 s.
+The pool `live` has 2 request slots and a request timeout of 15 s.
 """
 
 import subprocess

@@ -1,6 +1,6 @@
-"""A release takes over, fails to, comes back after a boot: on a node that may be thrown away.
+"""Release switches, failed switches, and recovery after a boot. Needs a disposable node.
 
-The load goes through HAProxy with kept connections, and nothing in it asks twice: what is lost counts.
+The load uses keep-alive connections through HAProxy and never retries, so every lost request counts.
 """
 
 import os
@@ -23,7 +23,7 @@ from tests.scenario import converge, shortened, wait_until
 
 testinfra_hosts = ["local://"]
 DEPLOY = DeployRequest("deploy", options={"bake": 0}, yes=True)
-# `make prove` takes longer to be surer.
+# `make prove` runs more rounds for more confidence.
 ROUNDS = 5 if os.environ.get("BULKHEAD_PROOF") == "long" else 1
 
 
@@ -92,7 +92,7 @@ def test_a_stopping_instance_ends_what_it_has_until_its_deadline_and_no_longer(
     assert "timed out" not in cluster.node(f"journalctl -u {unit} -o cat").stdout
     assert short().endswith("whole\n")
     assert not long().endswith("whole\n")
-    # No instance, no socket: a load balancer hears at once that it has to ask another server.
+    # Without an instance there is no socket, so a load balancer learns at once to try another server.
     assert " 425 " in cluster.ask("/", 8001).stdout
     assert cluster.program("ensure").stdout.endswith("changed\n")
     cluster.wait_serving(serving.id)
@@ -116,7 +116,7 @@ def test_an_unready_release_never_takes_a_request_and_the_old_one_stays(
     cluster: Cluster, serving: Release
 ) -> None:
     broken = cluster.release("broken", unready="")
-    # Up before the switch, so that its deadline can be short: the role's setting for this one run.
+    # Start it before the switch, so that the role's start deadline can be shortened for this run.
     cluster.program(f"start {broken.id}")
     cluster.node("systemctl start " + " ".join(f"example-{pool}@{broken.id}" for pool in ("web", "api")))
     shorter = 's/"start_deadline_seconds": 240/"start_deadline_seconds": 2/'

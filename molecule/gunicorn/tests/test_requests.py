@@ -50,7 +50,7 @@ def health(cluster: Cluster) -> str:
 
 
 def crowd(cluster: Cluster, count: int, path: str) -> list[str]:
-    """The answers of so many clients that ask at once."""
+    """The responses to this many concurrent requests."""
     client = f"curl --silent --output /dev/null --write-out '%{{http_code}}\\n' 'http://127.0.0.1:8080{path}'"
     every = f"for client in $(seq {count}); do {client} & done; wait"
     return cluster.connections.run(cluster.builder, every).stdout.split()
@@ -90,7 +90,7 @@ def waiting(cluster: Cluster) -> int:
 
 
 def queue(cluster: Cluster, backend: str, row_of: str, field: str) -> int:
-    """What the server's own queue counts."""
+    """The counters of the server's request queue."""
     told = cluster.node(f"python3 -c {shlex.quote(SHOW.format('/run/request-queue/admin.sock'))}").stdout
     rows = {(row["pxname"], row["svname"]): row for row in statistics(told)}
     return int(rows[backend, row_of][field])
@@ -118,7 +118,7 @@ def connections(cluster: Cluster) -> int:
 
 
 def working(cluster: Cluster, pool: str = "web") -> int:
-    """Requests that Gunicorn has."""
+    """Requests that Gunicorn is handling."""
     return queue(cluster, f"queue:{pool}", "gunicorn", "scur")
 
 
@@ -127,7 +127,7 @@ def test_a_hung_request_ends_and_the_others_of_its_process_finish(cluster: Clust
     with ThreadPoolExecutor() as clients:
         began = time.monotonic()
         hung = clients.submit(cluster.ask, "/api/slow?seconds=600", 8002)
-        time.sleep(11)  # so that the other one is still at work when the first is given up
+        time.sleep(11)  # so that the second one is still running when the first times out
         other = clients.submit(cluster.ask, "/api/slow?seconds=6", 8002)
         assert answered(hung.result()) == "504"
         assert time.monotonic() - began >= 15
@@ -150,7 +150,7 @@ def test_a_request_waits_no_longer_than_its_pool_allows(cluster: Cluster) -> Non
 
 @pytest.mark.usefixtures("serving")
 def test_the_application_sees_the_connection_of_the_load_balancer(cluster: Cluster) -> None:
-    """As when it took the connection itself. The scenario's load balancer may name the client."""
+    """As if it had accepted the connection itself. The scenario's load balancer may name the client."""
     told = cluster.ask("/who", 8001, "--header 'X-Forwarded-For: 192.0.2.7'").stdout.splitlines()[-1]
     assert told == "198.18.16.61 8001 https 192.0.2.7"
 

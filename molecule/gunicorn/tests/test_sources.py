@@ -1,4 +1,4 @@
-"""A project as people have it, on a real builder and a real node."""
+"""A typical project, on a real builder and a real node."""
 
 import dataclasses
 import shutil

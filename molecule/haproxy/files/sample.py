@@ -1,6 +1,6 @@
-"""Stands for a node of the application and of the database: says who it is, and fails when it is told to.
+"""Stands in for an application and database node: reports its name, and fails on demand.
 
-Files below /run/sample tell it: `unready` makes /readyz answer 503, `role` holds primary or replica, and
+Files in /run/sample control it: `unready` makes /readyz return 503, `role` contains primary or replica, and
 `released` ends the responses of /stream.
 """
 
@@ -18,7 +18,7 @@ import urllib.parse
 NAME, ADDRESS = sys.argv[1:3]
 PKI = pathlib.Path("/etc/bulkhead/pki")
 SWITCHES = pathlib.Path("/run/sample")
-# What Patroni answers 200 to.
+# The path for which Patroni returns 200, by role.
 PATRONI = {"primary": "/primary", "replica": "/quorum?lag=2GB"}
 
 
@@ -39,7 +39,7 @@ class Web(http.server.BaseHTTPRequestHandler):
         self.do_GET()
 
     def do_OPTIONS(self) -> None:
-        """Patroni, to HAProxy: without a body, which nobody would take."""
+        """Responds to HAProxy as Patroni does, without a body, which HAProxy would not read."""
         role = (SWITCHES / "role").read_text().strip() if (SWITCHES / "role").exists() else ""
         self.send_response(200 if self.path == PATRONI.get(role) else 503)
         self.end_headers()
@@ -67,7 +67,7 @@ class Web(http.server.BaseHTTPRequestHandler):
         self.wfile.write(b"0\r\n\r\n")
 
     def log_message(self, format: str, *arguments: object) -> None:
-        """The tests ask HAProxy's log."""
+        """Logs nothing: the tests read HAProxy's log."""
 
 
 class Secured(http.server.ThreadingHTTPServer):
@@ -80,12 +80,12 @@ class Secured(http.server.ThreadingHTTPServer):
         self.context.load_cert_chain(PKI / "node.crt", PKI / "node.key")
 
     def finish_request(self, request: socket.socket, client_address: object) -> None:
-        # In the connection's own thread: a client that does not finish its handshake holds up nobody.
+        # Handshake in the connection's thread, so that a stalled client blocks no others.
         with self.context.wrap_socket(request, server_side=True) as secured:
             super().finish_request(secured, client_address)
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """A client without a certificate is refused; that is no news."""
+        """Ignores errors: refusing a client without a certificate is expected."""
 
 
 class Echo(socketserver.StreamRequestHandler):

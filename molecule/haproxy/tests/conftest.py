@@ -1,4 +1,4 @@
-"""What every test of the scenario starts from."""
+"""The initial state of every test in the scenario."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def client(lb1: Host) -> Client:
 
 @pytest.fixture
 def well(lb1: Host, lb2: Host, back1: Host, back2: Host) -> Iterator[None]:
-    """Begin with everything in service, and leave it so."""
+    """Puts everything in service before and after a test."""
     yield
     for back, role in ((back1, "primary"), (back2, "replica")):
         back.check_output(

@@ -1,4 +1,4 @@
-"""A client of the scenario's addresses, and hands on its nodes."""
+"""A client for the scenario's addresses, and helpers that control its nodes."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def node(name: str) -> Host:
 
 
 def wait_until(what: str, condition: Callable[[], Any], seconds: float = 60) -> Any:
-    """Wait for a condition and return what it gave; `what` names it when it does not come."""
+    """Wait for a condition and return its value. `what` names it in the timeout error."""
     result = look_until(condition, seconds=seconds, poll_seconds=0.1)
     assert result, f"{what}: not within {seconds} s"
     return result
@@ -42,7 +42,7 @@ class Answer:
 
     @property
     def said(self) -> dict[str, Any]:
-        """What the sample application says of the request."""
+        """The sample application's description of the request."""
         return dict(json.loads(self.body))
 
     def received(self, name: str) -> list[str]:
@@ -79,7 +79,7 @@ class Client:
 
 
 def admin(host: Host, command: str, socket_path: str = "/run/haproxy/admin.sock") -> str:
-    """Ask HAProxy on a node through its own programs' module."""
+    """Send a command to HAProxy on a node, through the module that the node's programs use."""
     program = (
         "import sys; sys.path.insert(0, '/usr/local/lib/bulkhead/python'); "
         "from bulkhead.node import haproxy_socket as runtime; "
@@ -138,5 +138,5 @@ def pools_up(host: Host) -> bool:
 
 
 def container(host: str, *command: str) -> None:
-    """Do to a node what no program on it can: freeze it, for one."""
+    """Control a node from outside, for example to freeze it."""
     subprocess.run(["podman", *command, f"bulkhead-haproxy-{host}"], check=True, capture_output=True)

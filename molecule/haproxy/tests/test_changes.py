@@ -48,7 +48,7 @@ def test_a_reload_refuses_nobody_and_a_stream_ends_whole(
     for asker in askers:
         asker.join()
     assert set(results) == {200}, {result: results.count(result) for result in set(results)}
-    # What an old worker still serves, the new one does not count: docs/haproxy-log.md says where to count.
+    # The new worker does not count an old worker's connections. docs/haproxy-log.md says where to count.
     assert "old workers" in admin(lb1, "show proc", "/run/haproxy/master.sock")
     release(back1, back2)
     assert stream.read().endswith(b"tick\n")

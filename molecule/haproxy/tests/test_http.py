@@ -109,7 +109,7 @@ def test_the_log_has_a_failed_handshake(lb1: Host) -> None:
 
 
 def test_http2_is_spoken_and_uploads_need_few_answers(client: Client) -> None:
-    """One request in frames by hand: the standard library knows no HTTP/2."""
+    """Builds the frames of one request by hand: the standard library has no HTTP/2."""
     window = 0
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(cadata=ssl.DER_cert_to_PEM_cert(client.context.get_ca_certs(True)[0]))
@@ -213,7 +213,7 @@ def test_a_silent_host_is_out_as_soon_as_documented(lb1: Host) -> None:
     began = time.monotonic()
     try:
         wait_until("back1 is down", lambda: servers(lb1)["pool_web/back1"] == "DOWN")
-        assert time.monotonic() - began < SILENT_SECONDS + 4  # a busy machine looks late
+        assert time.monotonic() - began < SILENT_SECONDS + 4  # a busy machine polls late
     finally:
         container("back1", "unpause")
 

@@ -14,10 +14,10 @@ from tests.flood import flood as take
 
 LIMIT = 50  # haproxy_rate_limit_requests
 
-# What keepalived runs.
+# The check that keepalived runs.
 ANSWERS = Path(__file__).parents[3] / "roles/keepalived/files/haproxy-answers"
 
-# Keeps one connection open and says how often each status came, and what the last answer's headers were.
+# Keeps one connection open. Prints the count of each status and the headers of the last response.
 FLOOD = """
 import collections, http.client, json, ssl, sys
 context = ssl.create_default_context(cafile='/etc/bulkhead/pki/ca.crt')
@@ -38,7 +38,7 @@ def flood(host: Host, address: str, times: int) -> tuple[collections.Counter[str
 
 
 def counted(host: Host, address: str) -> int:
-    """Requests of a client within the window, as a load balancer has counted them or learnt of them."""
+    """A client's requests within the window, as a load balancer counted them or learnt from its peer."""
     found = re.search(
         rf"key=\S*{re.escape(address)} .*http_req_rate\(\d+\)=(\d+)", admin(host, "show table clients")
     )
@@ -53,11 +53,11 @@ def test_a_flood_is_answered_429_on_both_load_balancers(
     assert seen["429"] > 0
     assert seen["200"] + seen["429"] == 2 * LIMIT
     assert int(next(value for name, value in headers.items() if name.lower() == "retry-after")) > 0
-    # The other node learnt of it: the client does not begin anew when the address moves.
+    # The peer has the count, so it is not reset when the address moves.
     wait_until("the peer knows the client", lambda: counted(lb2, "198.18.12.21") > LIMIT)
     seen, _ = flood(back1, PUBLIC2, 1)
     assert seen["429"] == 1
-    # Nobody else is touched.
+    # Other clients are not affected.
     assert client.get().status == 200
     lines = wait_until(
         "the log", lambda: [one for one in log(lb1, since) if one.get("reason") == "rate_limit"]
@@ -66,7 +66,7 @@ def test_a_flood_is_answered_429_on_both_load_balancers(
 
 
 def taken(host: Host) -> dict[str, tuple[int, int]]:
-    """The connections of each front end, and how many it may have."""
+    """The current and maximum connections of each front end."""
     rows = [line.split(",") for line in admin(host, "show stat").splitlines()]
     return {row[0]: (int(row[4]), int(row[6])) for row in rows if row[1:2] == ["FRONTEND"]}
 

@@ -25,7 +25,7 @@ def test_marks_go_the_whole_way(client: Client, lb1: Host, lb2: Host) -> None:
     assert marks(lb1) == DRAINED
     assert {client.get().said["server"] for _ in range(8)} == {"back2"}
 
-    # One is away while the other's marks change: it comes back with what it missed, before it serves.
+    # One load balancer is down while the other's marks change. It fetches the changes before it serves.
     lb1.check_output("systemctl stop haproxy")
     lb2.check_output(f"{MARKS} ready back1 back2")
     lb2.check_output(f"{MARKS} drain pool_web/back2")
@@ -52,7 +52,7 @@ def test_a_start_waits_for_no_dead_peer_and_its_own_marks_stand(lb1: Host, lb2: 
     mark_both(lb1, lb2)
     container("lb2", "pause")
     try:
-        lb1.check_output("systemctl restart haproxy")  # systemd would give it up
+        lb1.check_output("systemctl restart haproxy")  # must finish before systemd's timeout
     finally:
         container("lb2", "unpause")
     assert marks(lb1) == DRAINED
@@ -60,7 +60,7 @@ def test_a_start_waits_for_no_dead_peer_and_its_own_marks_stand(lb1: Host, lb2: 
 
 
 def test_only_decisions_come_from_the_peer_and_no_health(lb1: Host, lb2: Host, back1: Host) -> None:
-    """lb2 has seen back1 fail and is then cut off from the news that it is well again."""
+    """lb2 sees back1 fail, and is then prevented from seeing it recover."""
     back1.check_output("touch /run/sample/unready")
     wait_until("back1 is down", lambda: servers(lb2)["pool_web/back1"] == "DOWN")
     back1.check_output("rm /run/sample/unready")

@@ -1,4 +1,4 @@
-"""The PostgreSQL front ends follow Patroni. The members here are stand-ins that say who they are."""
+"""The PostgreSQL front ends follow Patroni. The members here are stand-ins that report their names."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_no_client_stays_on_a_demoted_primary(lb1: Host, back1: Host, back2: Hos
 
 
 def test_a_session_from_before_a_reload_is_cut_as_well(lb1: Host, back1: Host, back2: Host) -> None:
-    """It lives in the old worker, whose checks have to go on."""
+    """The session belongs to the old worker, so that worker's health checks must continue."""
     connection, who = connect(PRIMARY)
     assert who == "back1"
     lb1.check_output("systemctl reload haproxy")

@@ -7,7 +7,7 @@ all:
         vrrp2: {ansible_host: 198.18.13.12, node_address_ipv6: "fd00:198:18:13::12", second_address: 198.18.113.12}
       vars:
         lab_cloud_image: true
-        lab_cpu_shares: 8192 # keepalived asks for its turn several times a second, whatever else runs here
+        lab_cpu_shares: 8192 # keepalived needs the CPU several times a second, even on a busy machine
         # Set when the node is made: inside a container, /proc/sys is read-only.
         lab_sysctls:
           - net.ipv4.ip_forward=1

@@ -31,7 +31,7 @@ def test_addresses_stay_and_no_connection_ends(command: str) -> None:
     clients.begin()
     try:
         on("vrrp1", command)
-        time.sleep(1)  # what keepalived would do, it does in less
+        time.sleep(1)  # keepalived would react within this time
     finally:
         clients.end()
     print(f"\n{command}: {len(clients.waits)} requests, {len(clients.streams)} streams")
@@ -52,5 +52,5 @@ def test_conntrack_forgets_what_a_load_balancer_opened() -> None:
 
 
 def test_loopback_needs_no_room_in_conntrack() -> None:
-    """keepalived asks HAProxy there several times a second."""
+    """keepalived checks HAProxy over loopback several times a second."""
     assert on("vrrp1", "conntrack --dump --orig-dst 127.0.0.1 2>/dev/null") == ""

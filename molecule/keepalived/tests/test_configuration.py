@@ -1,4 +1,4 @@
-"""Changes of the configuration: what is refused, what happens to one node after the other."""
+"""Configuration changes: which are refused, and how they reach one node at a time."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ def test_a_reload_moves_nothing(given: Path) -> None:
     said = converge(given, keepalived_check_timeout_seconds=0.4)
     assert "failed=0" in said, said
     assert all_on("vrrp1")
-    # One line more on each node: that it read its configuration again.
+    # Each node logs one more line, for the reload of its configuration.
     assert [int(each) for each in transitions()] == [each + 1 for each in before]
     assert "changed=0" in converge(given, keepalived_check_timeout_seconds=0.4)
 
@@ -169,5 +169,5 @@ def keeps_it_while_a_stranger_shouts() -> bool:
 
 
 def test_who_is_no_peer_is_not_heard() -> None:
-    """An owner that heard it would go each time; one whose machine stands still for a moment goes once."""
+    """An owner that accepted the packets would yield on every try. A brief stall makes it yield only once."""
     assert any(keeps_it_while_a_stranger_shouts() for _ in range(3))

@@ -1,4 +1,4 @@
-"""What moves an address and what does not, with real faults on two nodes, watched from a third."""
+"""Which faults move an address: real faults on two nodes, watched from a third."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ addresses = {
     "public1": "198.18.13.101",
     "public2": "198.18.13.102",
     "internal": "198.18.13.103",
-    "second": "198.18.113.104",  # in a network in which this machine is not
+    "second": "198.18.113.104",  # this machine is not in that network
     "public6": "fd00:198:18:13::101",
 }
 hold = "/run/keepalived/hold"
@@ -36,7 +36,7 @@ def run(*command: str) -> str:
 
 
 def podman(*arguments: str) -> str:
-    """Changes or shows a node from outside; what was known of the nodes' processes is looked up anew."""
+    """Runs podman on a node, and clears the cached information about the nodes' processes."""
     process.cache_clear()
     return run("podman", *arguments)
 
@@ -48,7 +48,7 @@ def freeze(node: str) -> None:
 
 @functools.cache
 def process(node: str) -> tuple[str, str]:
-    """(state, number of its first process on this machine)"""
+    """Returns the node's state and the pid of its first process on this machine."""
     shown = run(
         "podman", "inspect", "--format={{.State.Status}} {{.State.Pid}}", f"bulkhead-keepalived-{node}"
     )
@@ -57,7 +57,7 @@ def process(node: str) -> tuple[str, str]:
 
 
 def on(node: str, command: str) -> str:
-    """Not by SSH, which needs the network that is tested; a fifth of what `podman exec` costs."""
+    """Runs a command without SSH, which needs the network under test, at a fifth of `podman exec`'s cost."""
     inside = ("--mount", "--uts", "--ipc", "--net", "--pid")
     return run("nsenter", "--target", process(node)[1], *inside, "sh", "-c", command)
 
@@ -76,8 +76,8 @@ def other(node: str) -> str:
 
 
 def owners() -> dict[str, list[str]]:
-    """The nodes on which each address is, of those that run."""
-    # On lo is what an old owner keeps for its connections.
+    """The running nodes that have each address."""
+    # A former owner keeps the address on lo for its open connections.
     show = "ip -oneline address show | grep -v ' lo '"
     shown = {node: on(node, show) for node in nodes if state(node) == "running"}
     return {
@@ -87,7 +87,7 @@ def owners() -> dict[str, list[str]]:
 
 
 def until(wanted: Callable[[], bool], what: str, seconds: float = 15.0) -> float:
-    """Waits for a condition, and says how long it took."""
+    """Waits for a condition and returns the seconds it took."""
     began = time.monotonic()
     there = look_until(wanted, seconds=seconds, poll_seconds=0.05)
     assert there, f"not within {seconds} s: {what}; owners: {owners()}"
@@ -125,8 +125,10 @@ def mended() -> Iterator[None]:
 
 
 class Probe:
-    """Asks each address again and again for a new connection, and knows the longest time without one, but for
-    `patience`: that long it waits for an answer that does not come."""
+    """Connects to each address repeatedly and records the longest gap between connections.
+
+    The gap is accurate to `patience`, the timeout of each attempt.
+    """
 
     def __init__(self, patience: float = 0.3) -> None:
         self.patience = patience
@@ -167,12 +169,12 @@ class Probe:
 
 
 def moved(what: str, fault: Callable[[], object]) -> None:
-    """The fault strikes vrrp1, which owns everything; everything has to be on vrrp2 soon."""
+    """Applies the fault to vrrp1, which owns all addresses. They must all move to vrrp2 soon."""
     gather("vrrp1")
     with Probe() as probe:
         fault()
         until(lambda: all_on("vrrp2"), "every address on vrrp2")
-        time.sleep(1)  # the probe sees whether it lasts
+        time.sleep(1)  # the probe checks that the state is stable
     probe.verdict(what)
 
 
@@ -212,10 +214,10 @@ def test_a_killed_keepalived_leaves_one_owner() -> None:
     before = on("vrrp1", show)
     with Probe() as probe:
         on("vrrp1", "systemctl kill -s KILL keepalived")
-        # systemd may not have noticed yet: another process has to run.
+        # systemd may not have noticed yet, so wait for a new process.
         until(lambda: "=active" in (now := on("vrrp1", show)) and now != before, "it runs again")
         until(whole, "one owner each")
-        time.sleep(1)  # the probe sees whether it lasts
+        time.sleep(1)  # the probe checks that the state is stable
         assert whole()
     probe.verdict("keepalived killed")
 
@@ -231,7 +233,7 @@ def test_a_held_address_moves_alone_and_stays_when_the_hold_goes() -> None:
     assert [owners()[name] for name in ("public2", "internal", "second", "public6")] == [["vrrp1"]] * 4
     on("vrrp1", f"rm {hold}/public1")
     until(whole, "vrrp1 fit again")
-    time.sleep(1)  # three times what an election takes: nothing may happen in it
+    time.sleep(1)  # three times as long as an election: nothing may change
     assert owners()["public1"] == ["vrrp2"]
 
 
@@ -250,7 +252,7 @@ def test_a_node_whose_haproxy_does_not_answer_takes_nothing() -> None:
     on("vrrp2", "systemctl stop haproxy")
     until(lambda: "backup" not in on("vrrp2", "/usr/local/lib/bulkhead/keepalived-state"), "vrrp2 in fault")
     on("vrrp1", "systemctl stop keepalived")
-    time.sleep(1)  # three times what an election takes: nothing may happen in it
+    time.sleep(1)  # three times as long as an election: nothing may change
     assert not any(owners().values())
     on("vrrp2", "systemctl start haproxy")
     until(lambda: all_on("vrrp2"), "vrrp2 takes them once its HAProxy answers")
@@ -268,7 +270,7 @@ def test_a_node_that_comes_back_from_a_reboot_takes_nothing_back() -> None:
 
 @contextlib.contextmanager
 def cut(node: str, *others: str) -> Iterator[None]:
-    """Nothing passes between a node and these addresses, in any of its networks."""
+    """Drops all packets between a node and these addresses, in all its networks."""
     four, six = (", ".join(each for each in others if (":" in each) is wanted) for wanted in (False, True))
     rules = ["add table inet bulkhead_test"]
     for hook, side in (("input", "saddr"), ("output", "daddr")):
@@ -290,13 +292,13 @@ WITNESS = "198.18.13.21"
 
 
 def test_a_cut_between_the_two_moves_nothing() -> None:
-    """Each hears of the other by the witness."""
+    """Each learns from the witness that the other is alive."""
     gather("vrrp1")
     with Probe() as probe:
         with cut("vrrp1", *PEER):
-            time.sleep(3)  # several times what an election takes: nothing may happen in it
+            time.sleep(3)  # several times as long as an election: nothing may change
             assert all_on("vrrp1"), f"{owners()}"
-        time.sleep(1)  # nor when it heals
+        time.sleep(1)  # nothing may move when the partition heals either
         assert all_on("vrrp1"), f"{owners()}"
     probe.verdict("cut between the two")
     until(whole, "both fit")
@@ -306,7 +308,7 @@ def test_who_hears_nobody_gives_everything_up() -> None:
     gather("vrrp1")
     with cut("vrrp1", *PEER, WITNESS):
         took = until(lambda: all_on("vrrp2"), "every address on vrrp2, and on no other")
-        time.sleep(1)  # whether it lasts
+        time.sleep(1)  # check that the state is stable
         assert all_on("vrrp2")
     print(f"\nalone: one owner after {took * 1000:.0f} ms")
     until(whole, "both fit")

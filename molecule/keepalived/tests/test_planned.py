@@ -34,15 +34,15 @@ __all__ = ["mended"]  # the fixture of the other file is used here too
 nodes = ("vrrp1", "vrrp2")
 OWN = {"vrrp1": ("198.18.13.11", "fd00:198:18:13::11"), "vrrp2": ("198.18.13.12", "fd00:198:18:13::12")}
 MOVES = 20 if LONG else 6  # three times there and back
-STREAM_PIECES = 80  # of 50 ms: each lasts longer than a move and the look after it
-# Where `struct tcp_info` of <linux/tcp.h> has tcpi_total_retrans: what was sent again on this connection.
+STREAM_PIECES = 80  # 50 ms each, so a stream outlasts a move and the check after it
+# The offset of tcpi_total_retrans, a connection's retransmissions, in `struct tcp_info` of <linux/tcp.h>.
 SENT_AGAIN = slice(100, 104)
 SHORT_SECONDS = 3
 
 
 @dataclass
 class Pair:
-    """What bulkhead.failover.handover asks of load balancers, of the scenario's nodes."""
+    """The load balancer interface of bulkhead.operations.failover.handover, on the scenario's nodes."""
 
     before_hold: Callable[[], object] = lambda: None
 
@@ -90,7 +90,7 @@ def move_of(name: str, source: str) -> Move:
 
 
 def hand_over(name: str, source: str, seconds: int = 60, pair: Any = None) -> None:
-    """`pair`: a Pair, which is not all of what load balancers are, only what a move asks."""
+    """`pair` is a Pair, which implements only the load balancer methods that a move needs."""
     pair = pair or Pair()
     handover.move(move_of(name, source), pair.tell(), list(nodes), pair, seconds=seconds)
 
@@ -105,7 +105,7 @@ def finish(name: str, source: str, seconds: float) -> handover.Left:
 
 @dataclass
 class Clients:
-    """New connections all the time and long ones, on some addresses at once."""
+    """Keeps opening short and long connections to several addresses at once."""
 
     names: tuple[str, ...]
     waits: list[float] = field(default_factory=list)
@@ -185,7 +185,7 @@ def test_back_and_forth_under_load_breaks_nothing() -> None:
         for _, source in zip(range(MOVES), itertools.cycle(nodes), strict=False):
             for name in clients.names:
                 hand_over(name, source)
-            time.sleep(1)  # a part of the streams goes from one move into the next, others end
+            time.sleep(1)  # some streams last into the next move, and others end
             assert all(owners()[name] == [other(source)] for name in clients.names)
     finally:
         clients.end()
@@ -201,7 +201,7 @@ def test_back_and_forth_under_load_breaks_nothing() -> None:
 
 @pytest.fixture
 def ipv6_here() -> Iterator[None]:
-    """This machine, which is the client, gets an address in the nodes' network of IPv6."""
+    """Gives this machine, the client, an address in the nodes' IPv6 network."""
     own = ("fd00:198:18:13::1/64", "dev", bridge())
     run("ip", "address", "replace", *own, "nodad")
     yield
@@ -277,7 +277,7 @@ def test_what_does_not_end_is_cut_at_the_deadline_and_its_client_hears_of_it() -
 
 @pytest.mark.parametrize("steps", [1, 2, 3])
 def test_a_controller_that_dies_leaves_nothing(steps: int) -> None:
-    """After each step, and nobody who takes it away: every one ends by itself."""
+    """The controller dies after each step in turn. Every change expires without cleanup."""
     gather("vrrp1")
     pair, address = Pair(), addresses["public1"]
     everything = (
@@ -298,7 +298,7 @@ def test_a_controller_that_dies_leaves_nothing(steps: int) -> None:
 @pytest.mark.parametrize("dies", nodes)
 @pytest.mark.parametrize("moved", [False, True])
 def test_a_node_that_dies_in_the_middle_is_no_black_hole(dies: str, moved: bool) -> None:
-    """Once everything is laid and before the address is given up, or once it has moved."""
+    """The node dies after the setup but before the address is released, or after the address has moved."""
 
     def die() -> None:
         podman("stop", "--time=0", f"bulkhead-keepalived-{dies}")
@@ -309,7 +309,7 @@ def test_a_node_that_dies_in_the_middle_is_no_black_hole(dies: str, moved: bool)
             hand_over("public1", "vrrp1", SHORT_SECONDS)
             die()
         else:
-            with pytest.raises(AssertionError, match="nsenter"):  # who does not answer is told
+            with pytest.raises(AssertionError, match="nsenter"):  # the unreachable node is reported
                 hand_over("public1", "vrrp1", SHORT_SECONDS, Pair(before_hold=die))
         took = until(lambda: owners()["public1"] == [other(dies)], f"public1 on {other(dies)}", 5)
         with socket.create_connection((addresses["public1"], 80), timeout=5):

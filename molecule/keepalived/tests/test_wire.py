@@ -1,4 +1,4 @@
-"""Two owners never, as this machine hears it on the nodes' network: whatever their own kernels say."""
+"""An address never has two owners, judged by the packets on the nodes' network and not by their kernels."""
 
 from __future__ import annotations
 
@@ -15,20 +15,21 @@ __all__ = ["clean", "mended"]  # the fixtures of the other files are used here t
 ASK_SECONDS = 0.01
 # A frozen owner's kernel answers until the address's lifetime is over.
 FROZEN_SECONDS = 2.0
-# Both kernels are asked by one packet, and their answers may come in either order.
+# One packet queries both kernels, and their replies may arrive in either order.
 PLANNED_SECONDS = 0.01
-LASTS_SECONDS = 1.0  # whether it lasts: several times what an election takes
+LASTS_SECONDS = 1.0  # time to check stability: several times as long as an election
 NAME = "public1"
 ARP, IPV4, VRRP = 0x0806, 0x0800, 112
 REQUEST, REPLY = 1, 2
-# linux/if_packet.h; Python does not know them
+# From linux/if_packet.h; Python does not define them.
 SOL_PACKET, PACKET_ADD_MEMBERSHIP, PACKET_MR_PROMISC = 263, 1, 1
 ALL_PROTOCOLS = 3
 
 
 class Wire:
-    """Asks who has an address, again and again, and notes when each node answers (`arp`) or tells the other
-    one that it is the owner (`vrrp`)."""
+    """Sends ARP requests for an address repeatedly. Records when each node replies (`arp`) or advertises to
+    its peer that it is the owner (`vrrp`).
+    """
 
     def __init__(self) -> None:
         self.names = {
@@ -42,7 +43,7 @@ class Wire:
         self.address = socket.inet_aton(addresses[NAME])
         self.socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ALL_PROTOCOLS))
         self.socket.bind((bridge(), ALL_PROTOCOLS))
-        # What the nodes tell each other is not for this machine.
+        # Promiscuous mode: packets between the nodes are not addressed to this machine.
         wanted = struct.pack("iHH8x", socket.if_nametoindex(bridge()), PACKET_MR_PROMISC, 0)
         self.socket.setsockopt(SOL_PACKET, PACKET_ADD_MEMBERSHIP, wanted)
         self.stop = threading.Event()
@@ -50,7 +51,7 @@ class Wire:
 
     def listen(self) -> None:
         own = self.socket.getsockname()[4]
-        # It names no sender, so nobody learns anything by it (RFC 5227).
+        # The probe has no sender address, so it updates no ARP cache (RFC 5227).
         question = b"\xff" * 6 + own + struct.pack("!HHHBBH", ARP, 1, IPV4, 6, 4, REQUEST)
         question += own + bytes(10) + self.address
         due = time.monotonic()
@@ -74,7 +75,7 @@ class Wire:
             return "arp"
         if protocol == IPV4 and frame[23] == VRRP:
             _, router_id, priority = frame[14 + 4 * (frame[14] & 15) :][:3]
-            # Its number is the address's last byte; with priority 0 an owner says that it is none any more.
+            # The router id is the address's last byte. Priority 0 means that the owner resigns.
             if router_id == self.address[-1] and priority:
                 return "vrrp"
         return ""
@@ -89,12 +90,12 @@ class Wire:
         self.socket.close()
 
     def hear(self, owner: str, seconds: float) -> None:
-        """Until a node has said for so long, from now on, that it is the owner."""
+        """Waits until a node has announced itself as the owner for this long, starting now."""
         told, enough = self.heard["vrrp", owner], time.monotonic() + seconds
         until(lambda: bool(told) and told[-1] > enough, f"{owner} says that it is the owner", seconds + 5)
 
     def one_owner(self, what: str, limit: float) -> None:
-        """Of vrrp1 nothing is heard any more once vrrp2 has been heard for `limit` seconds."""
+        """Checks that vrrp1 is silent once vrrp2 has announced itself for `limit` seconds."""
         print(f"\n{what}: asked {self.asked} times, each {ASK_SECONDS * 1000:.0f} ms")
         both = {}
         for kind in ("arp", "vrrp"):

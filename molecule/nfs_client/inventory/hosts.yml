@@ -4,7 +4,7 @@ all:
     filers:
       hosts:
         nfs1: {ansible_host: 198.18.29.11, lab_kernel: own, lab_disks: [ubdb=512, ubdc=512]}
-        # A filer that is away: it never serves anything, and while it is frozen it says nothing either.
+        # An unavailable filer: it never serves anything, and does not respond at all while it is frozen.
         nfs2: {ansible_host: 198.18.29.12}
     app_servers:
       hosts:

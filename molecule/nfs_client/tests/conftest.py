@@ -8,8 +8,8 @@ import pytest
 from tests.storage import Node
 
 LAB = "bulkhead-nfs-client"
-# Roles release and nfs_client add what every service of the application has, by its name. It goes on after an
-# error, as the application does, and systemd does not start it again.
+# The roles release and nfs_client add the settings of all application services, matched by name. Like the
+# application, it continues after an error. systemd does not restart it.
 SERVICE = """[Service]
 User=forge
 ExecStart=/bin/sh -c 'while sleep 0.2; do date > /srv/volumes/volume1/beat; done'
@@ -31,7 +31,7 @@ def filer() -> Node:
 
 @pytest.fixture(scope="session")
 def silent_filer() -> Node:
-    """No filer at all: frozen, it is one that is away."""
+    """A host that serves no NFS. When frozen, it acts as an unreachable filer."""
     return Node(LAB, "nfs2", "198.18.29.12")
 
 
@@ -40,7 +40,7 @@ def service(client: Node, tmp_path: Path) -> Iterator[str]:
     unit = tmp_path / "unit"
     unit.write_text(SERVICE)
     client.copy(unit, "/etc/systemd/system/forge-beats.service")
-    # On the disk, since tests kill the node.
+    # Sync to disk, because tests kill the node.
     client.host.check_output("systemctl daemon-reload && systemctl enable --now forge-beats && sync")
     yield "forge-beats"
     client.host.check_output("systemctl disable --now forge-beats")

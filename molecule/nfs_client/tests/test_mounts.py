@@ -1,4 +1,4 @@
-"""What the application's services see of volumes: there, away, retired, changed."""
+"""How the application's services see volumes that are available, unreachable, retired or changed."""
 
 import copy
 import json
@@ -17,9 +17,9 @@ NEW = {
     "quota_gigabytes": 1,
     "state": "active",
 }
-# Says that the automount is not to start: it would be started with whatever needs it.
+# A drop-in here keeps the automount from starting. Otherwise any unit that needs it would start it.
 FAILS = f"/run/systemd/system/{AUTOMOUNT}.d"
-# What hangs behind a filer hangs for as long as the filer does. This is for slow machines.
+# Generous, for slow machines: a call that blocks on a filer would block for the whole outage.
 AT_ONCE_SECONDS = 60
 
 
@@ -28,7 +28,7 @@ def active(node: Node, unit: str) -> bool:
 
 
 def run_of(node: Node, unit: str) -> str:
-    """Another one after each start."""
+    """The unit's invocation id, which changes at each start."""
     told: str = node.host.check_output(f"systemctl show --property InvocationID --value {unit}")
     assert told
     return told
@@ -58,7 +58,7 @@ def converge_with(
 def test_a_service_writes_through_its_sandbox(client: Node, filer: Node, service: str) -> None:
     goes_on(filer)
     assert client.host.check_output("id -u forge") == str(USER)
-    # Nowhere else below /srv: the sandbox has the volumes as its only exception.
+    # Nothing else below /srv is writable: the volumes are the sandbox's only exception.
     assert client.host.file("/srv/volumes").mode == 0o755
     assert client.host.file("/srv/volumes").user == "root"
     rated = client.host.run(f"systemd-analyze security --no-pager --threshold=39 {service}")
@@ -66,7 +66,7 @@ def test_a_service_writes_through_its_sandbox(client: Node, filer: Node, service
 
 
 def test_what_another_host_makes_is_seen_at_once(client: Node, filer: Node) -> None:
-    """Also where somebody looked for it before, and in a directory that was just listed."""
+    """Even after a failed lookup of the name, and in a directory that was just listed."""
     filer.host.check_output("rm -f /srv/exports/volume1/made*")
     for number in range(10):
         look = f"{AS_THE_APPLICATION} ls /srv/volumes/volume1/made{number}"
@@ -85,7 +85,8 @@ def test_with_a_filer_away_at_boot_the_work_on_other_volumes_goes_on(
         client.podman("kill")
         client.boot()
         goes_on(filer, 120)
-        # The volume of the filer that is away: an error after a while, and never the bare directory.
+        # The unreachable filer's volume returns an error after a while, and never exposes the bare mount
+        # point.
         done = client.host.run(f"{AS_THE_APPLICATION} touch /srv/volumes/volume2/lost")
         assert done.rc != 0
         goes_on(filer)
@@ -114,7 +115,7 @@ def test_a_service_that_began_without_its_filer_writes_when_the_filer_is_back(
 def test_a_volume_that_was_refused_is_mounted_when_it_is_exported_again(
     client: Node, filer: Node, service: str
 ) -> None:
-    """Refused is refused at once, at each try of a service that goes on to try."""
+    """A refused mount fails at once, on every retry of the service."""
 
     def refused() -> int:
         told = client.host.check_output(f"journalctl --quiet --since=@{since} --unit={MOUNT}")
@@ -141,9 +142,9 @@ def test_a_filer_that_hangs_keeps_only_its_own_work(client: Node, filer: Node, s
     try:
         for command in (
             "systemctl daemon-reload",
-            # Whose sandbox takes every mount of the host and makes it read-only.
+            # This sandbox remounts every mount of the host read-only.
             "systemd-run --quiet --wait --property=ProtectSystem=strict /bin/true",
-            # Another service of the application, by its name.
+            # Its name makes this another service of the application.
             "systemd-run --quiet --wait --unit=forge-other --property=User=forge /bin/true",
         ):
             client.host.check_output(f"timeout {AT_ONCE_SECONDS} {command}")
@@ -192,7 +193,7 @@ def test_volumes_come_and_go_under_a_service_that_runs(client: Node, filer: Node
     described = [*volumes(client), dict(NEW)]
     done = converge_with(client, described)
     assert done.returncode == 0, done.stdout[-4000:]
-    # With the service's own mounts.
+    # In the service's mount namespace.
     client.host.check_output(
         f"nsenter --target {process} --mount {AS_THE_APPLICATION} touch /srv/volumes/volume3/new"
     )

@@ -5,7 +5,7 @@ all:
       hosts:
         nfs1:
           ansible_host: 198.18.19.11
-          # The volume's; a second volume's, for later; and one with somebody's data on it.
+          # One disk for the volume, one for a second volume added later, and one with foreign data.
           lab_disks: [ubdb=512, ubdc=512, ubdd=64]
     app_servers:
       hosts:

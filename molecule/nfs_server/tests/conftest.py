@@ -1,4 +1,4 @@
-"""The filer and its clients, whole again after each test."""
+"""The filer and its clients, restored after each test."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""Who may mount, who may write, and with which NFS."""
+"""Which hosts may mount, which users may write, and which NFS versions work."""
 
 import pytest
 
@@ -32,7 +32,7 @@ def test_root_on_a_client_is_nobody(client: Node, filer: Node) -> None:
 
 
 def test_a_host_that_is_not_listed_cannot_mount(filer: Node) -> None:
-    # The filer itself is one: its address is in no export.
+    # The filer itself is such a host: its address is in no export.
     said = refused_to_mount(filer)
     assert "denied" in said or "No such file" in said
 

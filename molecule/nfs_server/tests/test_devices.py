@@ -1,4 +1,4 @@
-"""A file system is made on an empty device only; tests/unit/test_nfs_volume.py has what else may be there."""
+"""Only an empty device is formatted. tests/unit/test_nfs_volume.py covers other device contents."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""The filer freezes, restarts and dies under those who write and push, and finds all that they were told."""
+"""The filer freezes, restarts and dies while clients write and push. No acknowledged write is lost."""
 
 import json
 import time
@@ -12,7 +12,7 @@ from tests.trees import WORDS
 FROZEN_SECONDS = 20
 VOLUME = "/srv/volumes/volume1"
 EXPORTED = "/srv/exports/volume1"
-# Where git finds no settings that it may not read.
+# With this HOME, git finds no configuration that it is not allowed to read.
 TIP = {"git": "env HOME=/nowhere git ls-remote {}", "hg": "hg -R {} log --rev=tip --template='{{node}}'"}
 SECOND = {
     "id": "volume2",
@@ -39,7 +39,7 @@ def test_what_one_client_pushes_another_sees_at_once(client: Node, other_client:
 def test_a_filer_that_was_frozen_restarted_and_killed_lost_nothing(
     client: Node, other_client: Node, filer: Node
 ) -> None:
-    """Neither files nor pushes, of two clients, which wait and go on."""
+    """Two clients wait and then continue. Neither loses a file or a push."""
     with (
         writing(client, "number-files", f"{VOLUME}/numbers") as numbers,
         writing(client, "push-commits", "hg", f"{VOLUME}/hg") as hg,
@@ -54,7 +54,7 @@ def test_a_filer_that_was_frozen_restarted_and_killed_lost_nothing(
             print(f"all had gone on {time.monotonic() - begun:.1f} s after the filer was {after}")
 
         filer.podman("pause")
-        time.sleep(FROZEN_SECONDS)  # the promise is about a filer that is away for this long
+        time.sleep(FROZEN_SECONDS)  # the guarantee covers this duration
         filer.podman("unpause")
         all_go_on("thawed")
         assert min(writer.longest_gap() for writer in writers) > FROZEN_SECONDS - 5  # or nothing was frozen
@@ -82,7 +82,7 @@ def test_exports_change_under_a_live_mount(client: Node, filer: Node) -> None:
         assert "/srv/exports/volume2" in filer.host.check_output("exportfs -s")
         assert (
             client.host.run("ls /srv/volumes/volume2/.").rc != 0
-        )  # it is the application's, and root is nobody
+        )  # the application owns it, and root is mapped to nobody
         assert "/srv/volumes/volume2 " in client.host.check_output("grep nfs4 /proc/mounts")
     number = no_file_lost(writer, filer, f"{EXPORTED}/numbers")
     print(f"{number} files, longest gap {writer.longest_gap():.1f} s")

@@ -1,4 +1,4 @@
-"""What makes a new certificate, what is refused, and that peers refuse what they should."""
+"""When a certificate is renewed, which inputs are refused, and which certificates peers reject."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ def test_peers_accept_each_other_and_refuse_strangers(host: testinfra.host.Host)
         peer.check_output(f"printf '%s' '{text}' > /run/stranger.{name}")
 
     def ask(expect: str, certificate: str = f"{room}/node", trust: str = f"{room}/ca.crt") -> str:
-        """Asks for the server's page, and answers with what openssl said."""
+        """Requests the server's page and returns openssl's output."""
         kind = "-verify_ip" if expect[0].isdigit() else "-verify_hostname"
         return peer.run(
             f"printf 'GET / HTTP/1.0\\r\\n\\r\\n' | timeout 10 openssl s_client -quiet -ign_eof "
@@ -240,7 +240,7 @@ def test_a_node_that_asks_for_another_node_s_name_gets_nothing(
     host: testinfra.host.Host, tmp_path: Path
 ) -> None:
     before = files(host)
-    # Stands for a node in somebody else's hands: the program that makes the request lies.
+    # Simulates a compromised node: its certificate request names another host.
     lie = '#!/bin/bash\\nexec /usr/bin/openssl "${@//DNS:pki1/DNS:pki2}"\\n'
     host.check_output(f"printf '{lie}' > /usr/local/bin/openssl && chmod 0755 /usr/local/bin/openssl")
     try:

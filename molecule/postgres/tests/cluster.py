@@ -1,4 +1,4 @@
-"""The scenario's cluster as clients and operators see it, and the power switch of its nodes."""
+"""Helpers that use the scenario's cluster as clients and operators do, and stop and start its nodes."""
 
 import base64
 import json
@@ -35,7 +35,7 @@ TLS = ssl.create_default_context(cadata=SECRETS["pki_ca_certificate"])
 
 
 def login() -> dict[str, str]:
-    """The application's, as in the secrets file now: a test rotates it."""
+    """The application's current login from the secrets file: a test rotates it."""
     now = yaml.safe_load(SECRETS_FILE.read_text())
     return {
         "user": APPLICATION + now.get("login_suffix", ""),
@@ -57,7 +57,7 @@ def ask(path: str, member: str | None = None) -> Any:
 
 
 def leader() -> str | None:
-    """As most members see it: one that was just thawed may still believe in itself."""
+    """The leader according to most members: one that was just thawed may still report itself."""
     seen = [
         each["name"]
         for name in MEMBERS
@@ -69,7 +69,7 @@ def leader() -> str | None:
 
 
 def whole() -> bool:
-    """One leads, and both others could take over."""
+    """Checks that one member leads and both others could take over."""
     members = ask("cluster").get("members", [])
     standbys = [each for each in members if (each["role"], each["state"]) == ("quorum_standby", "streaming")]
     return leader() is not None and len(standbys) == 2
@@ -84,21 +84,21 @@ def on_node(member: str, command: str) -> str:
 
 
 environment = cache(load)
-connections = Connections()  # of all looks
+connections = Connections()  # shared by all polls
 
 
 def findings() -> dict[str, str]:
-    """What `bulkhead status` finds of the databases, and what it says to type."""
+    """The database findings of `bulkhead status`, with their suggested commands."""
     nodes = look(environment(), connections, environment().hosts("databases"), patient=True)
     if any(node.unreachable for node in nodes.values()):
-        connections.close()  # a node that was restarted has forgotten its own
+        connections.close()  # the connection to a restarted node is stale
     judge = Judge(environment(), Facts(seconds=0, nodes=nodes, answers={}))
     database(judge)
     return {finding.what: finding.mend for finding in judge.findings}
 
 
 def found(words: str) -> str | None:
-    """What to type about the finding with these words, if there is one."""
+    """The suggested command of the finding that contains these words, if there is one."""
     return next((mend for what, mend in findings().items() if words in what), None)
 
 
@@ -107,7 +107,7 @@ def podman(action: str, member: str) -> None:
 
 
 def superuser(member: str, statement: str, database: str = "postgres") -> str:
-    """As an operator on the node does it: through the local socket."""
+    """Runs SQL through the local socket, as an operator on the node does."""
     psql = f"sudo -u postgres psql --no-psqlrc -qtA -d {database} -c {shlex.quote(statement)}"
     return on_node(member, f"cd / && {psql}")
 
@@ -160,7 +160,7 @@ class Numbers(Rows):
     def all_on(self, member: str) -> bool:
         try:
             return not self.missing(member)
-        except AssertionError:  # it does not run there just now: a leader that lost its lead starts anew
+        except AssertionError:  # not running at the moment: a demoted leader restarts
             return False
 
 

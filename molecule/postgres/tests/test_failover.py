@@ -1,4 +1,4 @@
-"""The leader dies, or freezes and comes back, while a client writes: what was acknowledged stays."""
+"""The leader dies, or freezes and returns, while a client writes. No acknowledged row is lost."""
 
 import time
 from collections.abc import Iterator
@@ -53,8 +53,8 @@ def test_the_leader_is_killed() -> None:
     superuser(old, "CREATE TABLE IF NOT EXISTS parted (at timestamptz)")
     timeline = ask("cluster")["members"][0]["timeline"]
     with numbering("kill") as numbers:
-        time.sleep(2)  # rows before the blow
-        # A row that only the old leader has, so that its history parts from the new leader's for certain.
+        time.sleep(2)  # rows before the fault
+        # A row that only the old leader has, so that its history is sure to diverge from the new leader's.
         node = testinfra.get_host(f"ansible://{old}")
         node.check_output("pkill -STOP -f 'postgres: .*[w]alsender'")
         superuser(old, "SET synchronous_commit = local; INSERT INTO parted VALUES (now())")
@@ -67,7 +67,7 @@ def test_the_leader_is_killed() -> None:
     assert numbers.longest_gap < LIMIT_SECONDS
     assert_all_there(numbers)
     assert [each["timeline"] > timeline for each in ask("cluster")["members"]] == [True] * 3
-    # It rejoined by pg_rewind, and what it alone had is gone.
+    # It rejoined by pg_rewind, and its unreplicated row is gone.
     assert superuser(old, "SELECT count(*) FROM parted") == "0"
     journal = testinfra.get_host(f"ansible://{old}").check_output(
         "journalctl --boot --unit patroni --output cat"
@@ -76,7 +76,7 @@ def test_the_leader_is_killed() -> None:
     print(f"the old leader was a standby again after {took:.1f} s")
 
 
-@only_long  # the cluster scenario has it, with users
+@only_long  # the cluster scenario covers this, with users
 def test_the_leader_is_killed_in_a_bulk_load() -> None:
     """The standbys are far behind, and their votes prove that they have every acknowledged row."""
     old = leader()
@@ -86,7 +86,7 @@ def test_the_leader_is_killed_in_a_bulk_load() -> None:
 
     def another_takes_over() -> bool:
         unread = not any(is_read(member) for member in standbys)
-        # From the moment when one has the lease, readers are answered by it.
+        # As soon as a member has the lease, it serves the reads.
         if unread and not any(
             each["role"] == "leader" and each["name"] != old for each in ask("cluster").get("members", [])
         ):
@@ -121,7 +121,7 @@ def test_the_leader_freezes_and_comes_back() -> None:
             time.sleep(2)
         finally:
             podman("unpause", old)
-        # Two believe that they lead until the old one looks, and the client may well ask that one first.
+        # Both act as leader until the old one checks its state, and the client may try that one first.
         wait_until_whole()
         time.sleep(2)
     report("frozen leader", numbers)
@@ -150,7 +150,7 @@ def test_a_standby_freezes_and_commits_go_on() -> None:
 
 
 def test_a_standby_that_gets_nothing_is_not_read() -> None:
-    """It would answer with what was true when it was cut off."""
+    """It would return stale data from the time it was cut off."""
     now = leader()
     assert now
     cut = next(member for member in MEMBERS if member != now)

@@ -1,4 +1,4 @@
-"""Who gets in, from where and how."""
+"""Which users may log in, from where and how."""
 
 import json
 import subprocess

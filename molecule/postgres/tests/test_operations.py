@@ -55,7 +55,7 @@ def test_all_members_are_upgraded_while_a_client_writes(options: list[str]) -> N
         bulkhead("db.patch", *options)
     after = started()
     assert all(after[member] > before[member] for member in MEMBERS)
-    assert max(after, key=after.__getitem__) == old  # the last of all
+    assert max(after, key=after.__getitem__) == old  # the old leader restarted last
     assert leader() != old
     print(f"{len(numbers.acknowledged)} rows acknowledged, longest gap {numbers.longest_gap:.1f} s")
     assert numbers.longest_gap < PAUSE_SECONDS

@@ -52,7 +52,7 @@ def test_a_rotation_refuses_no_login_until_the_old_ones_end() -> None:
         end_old_logins("databases", role)
     assert "password authentication failed" in connect(**old)
     assert connect(**login()) == "in TLSv1.3\n"
-    # Its sessions begin as the owner, so that tables belong to that one.
+    # Its sessions start with the owner's role, so that new tables belong to the owner.
     settings = f"SELECT rolconfig FROM pg_roles WHERE rolname = '{login()['user']}'"
     assert superuser(now or "", settings) == f"{{role={APPLICATION}}}"
 

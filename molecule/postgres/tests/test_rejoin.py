@@ -1,4 +1,4 @@
-"""A leader that had gone on alone, and members that cannot catch up."""
+"""A leader that has diverged, and members that cannot catch up."""
 
 import shlex
 import subprocess
@@ -31,7 +31,7 @@ def whole_cluster() -> Iterator[None]:
     wait_until_whole()
     yield
     for member in MEMBERS:
-        podman("start", member)  # a test that fails leaves one without power
+        podman("start", member)  # a failed test leaves a member stopped
     wait_until_whole()
 
 
@@ -42,7 +42,7 @@ def current_leader() -> str:
 
 
 def remove_old_wal(now: str) -> None:
-    """As after a busy day: the leader has removed what others would need to go on."""
+    """Removes the WAL that other members need to catch up, as the leader does after a busy day."""
     superuser(now, "ALTER SYSTEM SET wal_keep_size = 0")
     superuser(now, "ALTER SYSTEM SET max_slot_wal_keep_size = '16MB'")
     superuser(now, "SELECT pg_reload_conf()")
@@ -54,7 +54,7 @@ def remove_old_wal(now: str) -> None:
 
 
 def go_on_alone() -> str:
-    """The leader, which has a row that no standby has."""
+    """Gives the leader a row that no standby has, and returns the leader."""
     now = current_leader()
     for member in MEMBERS:
         if member != now:

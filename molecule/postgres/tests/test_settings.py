@@ -1,4 +1,4 @@
-"""Changes that the role brings to a running cluster."""
+"""Changes that the role applies to a running cluster."""
 
 import json
 import ssl
@@ -25,13 +25,13 @@ from tests.scenario import only_long
 
 
 def databases(connections: int) -> list[dict[str, Any]]:
-    """The inventory's, with another budget: in practice it grows together with max_connections."""
+    """The inventory's databases with another budget. In practice it grows together with max_connections."""
     done = subprocess.run(["ansible-inventory", "--host", "db1"], check=True, capture_output=True, text=True)
     return [{**each, "connections": connections} for each in json.loads(done.stdout)["postgres_databases"]]
 
 
 def change(connections: int) -> tuple[str | None, dict[str, float], Numbers]:
-    """Who led, when each member had started, and what a client was told meanwhile."""
+    """Returns the former leader, the members' start times, and the rows acknowledged during the change."""
     wait_until_whole()
     old, before = leader(), started()
     with numbering(f"restart{connections}") as numbers:
@@ -48,7 +48,7 @@ def change(connections: int) -> tuple[str | None, dict[str, float], Numbers]:
     limit = f"SELECT rolconnlimit FROM pg_roles WHERE rolname = '{APPLICATION}'"
     assert superuser(leader() or "", limit) == str(connections // 4)
     assert numbers.missing(leader() or "") == set()
-    assert numbers.longest_gap < 35  # what is promised of a lost leader
+    assert numbers.longest_gap < 35  # the limit promised for a lost leader
     return old, before, numbers
 
 
@@ -57,7 +57,7 @@ def test_more_connections_reach_the_standbys_first_and_the_leader_hands_over() -
     old, before, _ = change(180)
     after = started()
     assert all(after[member] > before[member] for member in MEMBERS)
-    assert max(after, key=after.__getitem__) == old  # the last of all
+    assert max(after, key=after.__getitem__) == old  # the old leader restarted last
     assert leader() != old
 
 
@@ -79,7 +79,7 @@ def test_a_new_certificate_is_served_without_a_restart(member: str) -> None:
         if port == 8008:
             try:
                 return ssl.get_server_certificate((MEMBERS[member], port), ca_certs=None)
-            except OSError as error:  # Patroni opens this listener anew to take a certificate
+            except OSError as error:  # Patroni reopens this listener to load a certificate
                 return f"none: {error}"
         handshake = f"openssl s_client -starttls postgres -connect {MEMBERS[member]}:{port} </dev/null"
         return str(node.check_output(f"{handshake} 2>/dev/null | openssl x509"))

@@ -1,4 +1,4 @@
-"""What the tests share: releases written by hand on both worker nodes, and what their commands have noted."""
+"""Shared helpers: releases written directly on both worker nodes, and the records of their commands."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PROGRAM = "/usr/local/lib/bulkhead/release"
 PATIENCE_SECONDS = 180.0
 GOOD, BAD, NEXT = "a" * 12, "b" * 12, "c" * 12
 
-# Notes every moment in which it runs. All nodes have the same clock.
+# Keeps recording the time while it runs. All nodes have the same clock.
 RUN = """
 import json, os, pathlib, signal, sys, time
 if (pathlib.Path("broken")).exists():
@@ -42,7 +42,7 @@ if pathlib.Path("/srv/example/slow").exists():
 
 @dataclass(frozen=True)
 class Run:
-    """One start of a command, by what it has noted."""
+    """One run of a command, according to its records."""
 
     host: str
     release: str
@@ -109,7 +109,7 @@ class Cluster:
         return other
 
     def runs(self, process: str = "bot") -> list[Run]:
-        """Of all hosts, in the order in which they began."""
+        """The runs on all hosts, ordered by start time."""
         times: dict[tuple[str, str, str, int], list[float]] = {}
         for host in self.workers:
             path = f"/var/lib/example/process-{process}/notes"

@@ -29,7 +29,7 @@ def commit_edition(name: str) -> None:
 
 @contextmanager
 def clients(ask: Callable[[], str]) -> Iterator[Counter[str]]:
-    """Clients that repeat a request; yields how often each result came."""
+    """Runs clients that repeat a request, and yields the count of each result."""
     results: Counter[str] = Counter()
     stop = threading.Event()
 

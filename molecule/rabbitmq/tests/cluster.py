@@ -1,4 +1,4 @@
-"""The scenario's cluster as clients and operators see it, and the power switch of its nodes."""
+"""Helpers that use the scenario's cluster as clients and operators do, and stop and start its nodes."""
 
 import base64
 import json
@@ -31,7 +31,7 @@ TLS = ssl.create_default_context(cadata=SECRETS["pki_ca_certificate"])
 
 
 def ask(member: str, path: str, user: str = "operator", password: str | None = None) -> Any:
-    """The management interface's answer, or the status of its refusal, or nothing."""
+    """The management API's response, the status code if it refuses, or nothing."""
     password = password or SECRETS["rabbitmq_operator_password"]
     request = urllib.request.Request(f"https://{MEMBERS[member]}:15671/api/{path}")
     request.add_header("Authorization", "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode())
@@ -88,18 +88,18 @@ converge = partial(scenario.converge, "rabbitmq")
 
 @dataclass
 class Numbers:
-    """What the publisher was told is safe, and what the consumer got."""
+    """The messages confirmed to the publisher, and those that the consumer received."""
 
     confirmed: int = 0
     result: dict[str, Any] = field(default_factory=dict)
 
     def go_on(self, more: int = 50, seconds: float = 90) -> float:
-        """Waits until so many more were confirmed; how long that took."""
+        """Waits for this many more confirms, and returns the seconds it took."""
         goal = self.confirmed + more
         return wait_until(lambda: self.confirmed >= goal, seconds, f"{more} more confirmed messages")
 
     def stand_still(self, looks: int = 6, seconds: float = 60) -> None:
-        """Waits until nothing was confirmed between that many looks."""
+        """Waits until nothing is confirmed for this many polls."""
         seen: list[int] = []
 
         def stands() -> bool:
@@ -154,7 +154,7 @@ def numbering(name: str) -> Iterator[Numbers]:
     assert numbers.result["missing"] == []
 
 
-# Connects, does what the settings say, and prints what came of it.
+# Connects, makes the calls in the settings, and prints the result.
 TRY = """
 import amqp, json, sys
 given = json.loads(sys.stdin.readline())
@@ -184,7 +184,7 @@ except Exception as error:
 
 
 def attempt(*calls: tuple[str, dict[str, Any]], **changes: Any) -> str:
-    """What a client on client1 gets for these calls of a channel."""
+    """The result of these channel calls for a client on client1."""
     settings = {
         "host": MEMBERS["mq1"],
         "port": 5671,

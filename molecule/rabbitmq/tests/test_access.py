@@ -1,4 +1,4 @@
-"""Who gets in, and who may do what."""
+"""Logins and permissions."""
 
 import json
 import uuid
@@ -27,7 +27,7 @@ def test_a_new_login_is_beside_the_old_one_until_that_is_ended() -> None:
         run = converge("--extra-vars", json.dumps(rotated))
         assert run.returncode == 0, run.stdout[-4000:]
         assert attempt(**new) == attempt() == "in"
-    end_old_logins("brokers", "rabbitmq")  # here the new one, because the inventory has still the old one
+    end_old_logins("brokers", "rabbitmq")  # ends the new login: the inventory still has the old one
     assert attempt() == "in"
     assert "ACCESS_REFUSED" in attempt(**new)
 
@@ -103,7 +103,7 @@ def test_the_application_does_nothing_else(call: tuple[str, dict[str, Any]]) -> 
 
 
 def test_a_message_that_nobody_takes_ends_among_the_dead_letters() -> None:
-    """The clients' program ends: the queue has given the message up."""
+    """The client program exits once the queue has given up on the message."""
 
     def letters() -> int:
         return int(ask("mq1", f"queues/{APPLICATION}/dead_letters").get("messages", 0))
@@ -126,7 +126,7 @@ def test_the_operator_sees_and_changes_nothing() -> None:
 
 
 def test_no_strangers_certificate_joins_the_brokers() -> None:
-    """A node's own certificate gets through; none, or one that its owner signed, does not."""
+    """A node's certificate is accepted. A missing or self-signed certificate is refused."""
     member = node("mq2")
     hello = (
         f"(sleep 1) | openssl s_client -connect {MEMBERS['mq1']}:25672 -CAfile /etc/bulkhead/pki/ca.crt 2>&1 "

@@ -1,4 +1,4 @@
-"""What the role changes on a cluster that works, with a publisher and a consumer at it."""
+"""Changes that the role applies to a running cluster, with an active publisher and consumer."""
 
 import itertools
 import re
@@ -13,7 +13,7 @@ CHANGE = '{"rabbitmq_heartbeat_seconds": 25}'
 
 
 def times(member: str, *names: str) -> list[int]:
-    """When the broker's unit came into these states. The nodes have one kernel, and so one clock."""
+    """When the broker's unit entered these states. The nodes share a kernel, and so a clock."""
     properties = [f"--property {name}TimestampMonotonic" for name in names]
     shown = node(member).check_output(f"systemctl show {' '.join(properties)} rabbitmq-server")
     known = dict(line.split("=") for line in shown.splitlines())

@@ -1,4 +1,4 @@
-"""Each fault with a publisher and a consumer at work: every confirmed message comes."""
+"""Faults with an active publisher and consumer: every confirmed message arrives."""
 
 from collections.abc import Iterator
 
@@ -24,7 +24,7 @@ CUT = [
     "nft add chain ip cut out '{ type filter hook output priority 0; }'",
 ]
 DROP = ["in ip saddr {} drop", "out ip daddr {} drop"]
-# Longer than the others wait for it (rabbitmq_net_tick_seconds and a quarter): they go on without it.
+# Longer than the other brokers wait (1.25 times rabbitmq_net_tick_seconds), so they continue without it.
 FREEZE_SECONDS = 60
 
 
@@ -36,7 +36,7 @@ def whole_cluster() -> Iterator[None]:
 
 
 def leader(queue: str) -> str:
-    """The host whose broker leads the queue: the fault that hurts most."""
+    """The host whose broker leads the queue: losing it is the worst case."""
     return str(ask("mq1", f"queues/forge/forge.{queue}")["leader"]).removeprefix("rabbit@")
 
 
@@ -56,7 +56,7 @@ def test_a_broker_freezes() -> None:
         podman("pause", member)
         try:
             waited = numbers.go_on()
-            # What is proved is the freeze's length, so here the clock is the condition.
+            # The length of the freeze is under test, so wait for a fixed time.
             if waited < FREEZE_SECONDS:
                 numbers.go_on(int(20 * (FREEZE_SECONDS - waited)), seconds=FREEZE_SECONDS + 90)
             others = [name for name in MEMBERS if name != member]
@@ -84,7 +84,7 @@ def test_a_broker_that_is_cut_off_refuses_rather_than_diverge() -> None:
         )
         try:
             numbers.go_on()
-            # Its clients still reach the host, and the broker takes nothing from them.
+            # Its clients still reach the host, but the broker accepts nothing from them.
             wait_until(
                 lambda: "Connection refused" in attempt(host=MEMBERS[member]),
                 90,
@@ -103,7 +103,7 @@ def test_a_broker_that_is_cut_off_refuses_rather_than_diverge() -> None:
 
 @only_long
 def test_publishers_wait_while_memory_is_short_and_go_on_afterwards() -> None:
-    """On every broker: one that came back a moment ago may not hear of another one's alarm."""
+    """Raises the alarm on every broker: one that has just restarted may miss another's alarm."""
     limit = "rabbitmqctl --silent set_vm_memory_high_watermark absolute "
     written = "grep ^vm_memory_high_watermark /etc/rabbitmq/rabbitmq.conf"
     with numbering("memory") as numbers:

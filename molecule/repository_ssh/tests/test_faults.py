@@ -1,4 +1,4 @@
-"""Many bad logins, too many connections, a frozen sshd, a release switch: what must not touch the others."""
+"""Bad logins, too many connections, a frozen sshd and a release switch must not affect other users."""
 
 import socket
 
@@ -9,7 +9,7 @@ from bulkhead.operations.deploy.release import Release
 
 testinfra_hosts = ["local://"]
 
-# Holds connections open that say nothing, and tells how many were greeted.
+# Holds idle connections open, and prints how many received the SSH banner.
 GREETED = (
     "import socket, sys\n"
     "held = []\n"
@@ -47,7 +47,7 @@ def test_many_bad_logins_lock_nobody_out(hosts: Hosts, alice: Person) -> None:
         f"seq 60 | xargs -P 4 -I N sh -c '{bad} 2>&1 </dev/null || :' | grep -c 'Permission denied'",
     )
     assert int(refused.stdout) == 60
-    # Names that nobody has, which sshd holds against an address more than anything.
+    # Unknown user names, which sshd penalizes most.
     nobody = hosts.on(
         hosts.client,
         f"seq 20 | xargs -P 4 -I N sh -c '{bad.replace('git@', 'nobodyN@')} 2>&1 </dev/null || :' "
@@ -62,7 +62,7 @@ def test_many_bad_logins_lock_nobody_out(hosts: Hosts, alice: Person) -> None:
 
 
 def test_without_the_exemption_they_would(hosts: Hosts, alice: Person) -> None:
-    """The proof above could pass for another reason: here the list is empty, and everybody is locked out."""
+    """A control for the test above: with an empty exemption list, everybody is locked out."""
     configuration = "/etc/bulkhead/repository-ssh/sshd_config"
     hosts.on(hosts.server, f"cp {configuration} /root/kept")
     try:
@@ -110,7 +110,7 @@ def test_an_sshd_that_takes_connections_and_says_nothing_is_out(hosts: Hosts, al
 
 @pytest.fixture
 def large(hosts: Hosts, alice: Person) -> str:
-    """An address with 40 MB behind it, which takes many seconds over the slow line."""
+    """The URL of a 40 MB repository, which takes many seconds over the slow link."""
     address = hosts.address(alice, "git")
     hosts.on(hosts.client, "rm -rf /root/large /root/slow")
     hosts.git(alice, f"clone --quiet {address} /root/large")
@@ -131,14 +131,14 @@ def test_a_release_switch_breaks_neither_an_open_clone_nor_an_open_push(
     push = hosts.slow(alice, "-C /root/large push --quiet origin HEAD:refs/heads/more")
     wait_until(lambda: len(hosts.sessions()) == 2, "both have begun")
     hosts.program(f"switch {second.id}")
-    # sshd is set anew meanwhile, too.
+    # Also restart sshd during the transfer.
     hosts.on(hosts.server, "systemctl restart repository-sshd")
     assert len(hosts.sessions()) == 2
     assert clone.poll() is None
     assert push.poll() is None
     listing = hosts.on(hosts.server, "/usr/local/lib/bulkhead/release list").stdout
     assert f'"current": "{second.id}"' in listing
-    # Who comes now is answered by the new release.
+    # The new release serves new sessions.
     assert "You are signed in as alice" in hosts.ssh(alice.key, "").stderr
     for process, what in ((clone, "clone"), (push, "push")):
         told, _ = process.communicate(timeout=300)

@@ -1,4 +1,4 @@
-"""Clone, push and be refused: with the real clients, through the load balancer."""
+"""Clones, pushes and refusals, with the real clients and through the load balancer."""
 
 import json
 
@@ -38,7 +38,7 @@ def test_git_pushes_and_clones(hosts: Hosts, alice: Person, bob: Person) -> None
     hosts.git(alice, "-C /root/work/mine commit --quiet -m first")
     hosts.git(alice, "-C /root/work/mine push origin HEAD:main HEAD:refs/heads/other HEAD:refs/tags/one")
     assert recorded(hosts, "alice", "of-git") == before + 1
-    # As scp writes it, too; and by somebody else, who may read.
+    # Also with an scp-style URL, and as another user who has read access.
     for person, other in ((alice, f"'[git@{PUBLIC}:{PORT}]:alice/of-git'"), (bob, address)):
         hosts.on(hosts.client, "rm -rf /root/work/again")
         hosts.git(person, f"clone --quiet {other} /root/work/again")
@@ -84,7 +84,7 @@ def test_only_the_owner_pushes(hosts: Hosts, alice: Person, bob: Person) -> None
     hosts.hg(bob, f"clone {hosts.address(alice, 'hg')} /root/work/hg")
     hosts.on(hosts.client, "echo bob > /root/work/hg/bob")
     hosts.hg(bob, "--cwd /root/work/hg commit --addremove -m mine")
-    # `-f`: what is refused is refused by the server, and not by a client that asks for a merge first.
+    # With `-f` the refusal comes from the server, not from a client that asks for a merge first.
     refused = hosts.hg(bob, "--cwd /root/work/hg push -f", check=False)
     assert refused.code != 0
     assert "not yours to push to" in refused.stdout + refused.stderr
@@ -137,7 +137,7 @@ def test_there_is_no_way_through(hosts: Hosts, alice: Person) -> None:
         done = hosts.ssh(alice.key, "", options)
         assert done.code != 0
         assert any(word in done.stderr for word in words.split("|")), (options, done.stderr)
-    # A terminal is refused, and what was asked for besides.
+    # A terminal is refused, and so is the command requested with it.
     assert "PTY allocation request failed" in hosts.ssh(alice.key, "bash", "-tt").stderr
     sftp = hosts.ssh_words(alice.key).replace("ssh ", "sftp ", 1)
     copied = hosts.on(
@@ -149,10 +149,10 @@ def test_there_is_no_way_through(hosts: Hosts, alice: Person) -> None:
 
 
 def test_the_operators_sshd_lets_nobody_in_with_such_a_key(hosts: Hosts, alice: Person) -> None:
-    # One login only: a second one would meet sshd's penalties, which say nothing of it.
+    # Only one login: a second would hit sshd's penalties, and that refusal would prove nothing.
     done = hosts.on(
         hosts.client,
-        # The operators' sshd has a host key of its own, which this client was not given.
+        # The operators' sshd has a separate host key, which this client does not know.
         hosts.ssh_words(alice.key).replace("StrictHostKeyChecking=yes", "StrictHostKeyChecking=no")
         + " forge@198.18.20.21 id </dev/null",
         check=False,
@@ -176,7 +176,7 @@ def test_a_removed_key_is_no_key_at_once(hosts: Hosts, alice: Person) -> None:
 
 def test_a_session_is_a_unit_of_the_applications_with_limits(hosts: Hosts, alice: Person) -> None:
     words = f"{hosts.ssh_words(alice.key)} -p {PORT} git@{PUBLIC} \"git-upload-pack 'alice/of-git'\""
-    # Its input stays open, so it waits for what the client wants.
+    # Its input stays open, so it waits for the client's request.
     session = hosts.started(hosts.client, words)
     try:
         wait_until(hosts.sessions, "the session has a unit")
@@ -195,10 +195,10 @@ def test_a_session_is_a_unit_of_the_applications_with_limits(hosts: Hosts, alice
             users = hosts.on(hosts.server, "ps -e -ww -o user:32=,cgroup:2000=,args=").stdout
             return [line.split(None, 1) for line in users.splitlines() if group in line]
 
-        # The unit is there before what it runs.
+        # The unit exists before its command starts.
         wait_until(lambda: any("upload-pack" in line for _, line in ours()), "the session runs Git")
         assert {user for user, _ in ours()} == {"forge"}
-        # The one that clients sign in as can neither read the application nor ask it.
+        # The user that clients log in as can neither read nor query the application.
         for user, command in (
             ("git", "cat /etc/forge/environment"),
             ("git", "ls /srv/forge/releases"),

@@ -35,7 +35,7 @@ MEMBERS = {host.name: host for host in inventory.hosts("databases")}
 
 
 def judged() -> tuple[str | None, Judge]:
-    """The leader if the cluster is whole, and what status finds."""
+    """Returns the leader if the cluster is healthy, and the status findings."""
     judge = Judge(
         inventory, Facts(seconds=0, nodes=look(inventory, connections, [*MEMBERS.values()]), answers={})
     )
@@ -53,7 +53,7 @@ def wait_until_whole() -> str:
 
 
 def sql(host: str, statement: str, database: str = APPLICATION) -> str:
-    """As an operator on the host."""
+    """Runs SQL as an operator on the host."""
     command = f"cd / && sudo -u postgres psql --no-psqlrc -qtA -d {database} -c {shlex.quote(statement)}"
     return connections.run(MEMBERS[host], command).stdout.strip()
 
@@ -65,7 +65,7 @@ def backups(host: str) -> list[dict[str, Any]]:
 
 
 def free_lock() -> None:
-    """As if the lease of a killed controller had run out, which takes a minute."""
+    """Frees a killed controller's lock at once. Its lease would take a minute to expire."""
     Etcd(inventory, connections).calls(("kv/deleterange", {"key": encode(KEY)}))
 
 
@@ -77,7 +77,7 @@ def start(*words: str) -> subprocess.Popen[str]:
 
 
 def bulkhead(*words: str, code: int = 0) -> str:
-    """What the command prints."""
+    """Runs the command and returns its output."""
     running = start(*words)
     printed, _ = running.communicate(timeout=COMMAND_SECONDS)
     print(f"$ bulkhead {shlex.join(words)}\n{printed}")
@@ -86,7 +86,7 @@ def bulkhead(*words: str, code: int = 0) -> str:
 
 
 class Numbers(Rows):
-    """With the time of each answer since 1970."""
+    """Rows with the Unix time of each acknowledgement."""
 
     def until(self, at: float) -> set[int]:
         return {number for number, seconds in self.acknowledged.items() if seconds < at}

@@ -16,7 +16,7 @@ def test_one_table_comes_back_from_a_copy() -> None:
     host = next(name for name in MEMBERS if name != leader)
     sql(leader, "DROP TABLE IF EXISTS orders, kept")
     sql(leader, "CREATE TABLE orders AS SELECT generate_series(1, 1000) AS number")
-    time.sleep(1.1)  # the wanted second must be over, and so one without the drop
+    time.sleep(1.1)  # the target second must end before the drop
     before = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     sql(leader, "DROP TABLE orders; CREATE TABLE kept AS SELECT 1")
     printed = bulkhead("db.restore", "--to", before, "--into", host, "--yes")

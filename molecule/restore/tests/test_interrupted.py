@@ -1,4 +1,4 @@
-"""A restore whose controller dies, and the way back."""
+"""A restore whose controller dies, and its rollback."""
 
 import re
 import time
@@ -27,12 +27,12 @@ def kill_at(step: str, *words: str) -> None:
 
 
 def two_tables() -> str:
-    """The time between them."""
+    """Creates two tables and returns a time between the two."""
     leader = wait_until_whole()
     for name in ("first", "second"):
         sql(leader, f"DROP TABLE IF EXISTS {name}")
     sql(leader, "CREATE TABLE first AS SELECT generate_series(1, 100)")
-    time.sleep(1.1)  # the wanted second must be over, and so one without the next table
+    time.sleep(1.1)  # the target second must end before the next table is created
     between = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     sql(leader, "CREATE TABLE second AS SELECT generate_series(1, 100)")
     return between

@@ -26,8 +26,8 @@ def whole_cluster() -> Iterator[None]:
 
 
 def drop_the_table(leader: str) -> str:
-    """The second before, in UTC."""
-    time.sleep(1.1)  # the wanted second must be over, and so one without the drop
+    """Drops the table and returns the second before the drop, in UTC."""
+    time.sleep(1.1)  # the target second must end before the drop
     before = datetime.now(UTC).replace(microsecond=0)
     sql(leader, "DROP TABLE numbers")
     return f"{before:%Y-%m-%d %H:%M:%S} UTC"

@@ -10,11 +10,11 @@ all:
         app2: {ansible_host: 198.18.21.22}
       vars:
         lab_kernel: own
-        # Preflight's: what all pools may take while a release is switched. They take a third of it.
+        # For preflight: the most that all pools may use during a release switch. They really use a third of it.
         node_memory_megabytes: 3328
     workers:
       hosts:
-        # An even number: a node keeps to one core, and app1 and nfs1 have the other (lab/kernel/start).
+        # An even number: each node is pinned to one core, and app1 and nfs1 use the other (lab/kernel/start).
         worker1: {ansible_host: 198.18.21.32, lab_kernel: own, node_memory_megabytes: 768}
     databases:
       hosts:
@@ -27,7 +27,7 @@ all:
         db1:
     filers:
       hosts:
-        # Room for the repositories of bench/storage; a disk takes what is written to it.
+        # Room for the repositories of bench/storage. A disk only uses space for the data written to it.
         nfs1: {ansible_host: 198.18.21.61, lab_disks: [ubdb=6144]}
         nfs2: {ansible_host: 198.18.21.62, lab_disks: [ubdb=6144]}
       vars:

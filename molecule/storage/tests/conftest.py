@@ -1,4 +1,4 @@
-"""The nodes with their power switches. `fab`, the forge and its people are the infra suite's."""
+"""Nodes that tests can stop and start. `fab`, the forge and its users come from the infra suite."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The whole way of a repository: real clients, load balancer, application servers, volumes on two filers."""
+"""Repositories end to end: real clients, load balancer, application servers, volumes on two filers."""
 
 import time
 
@@ -22,7 +22,7 @@ MOVED = 24 if LONG else 8
 FROZEN_SECONDS = 20
 KINDS = ("git", "hg")
 TRANSPORTS = ("https", "ssh")
-# Each way of a push; in the short form each kind and each transport once, since all of them share two cores.
+# Every way to push. The short form has each kind and each transport once, because all share two cores.
 WAYS = [(kind, over) for kind in KINDS for over in TRANSPORTS] if LONG else [("git", "ssh"), ("hg", "https")]
 
 
@@ -33,7 +33,7 @@ def test_a_push_through_one_server_is_seen_through_the_other_at_once(
     tree = Tree(forge, alice, kind)
     servers = [server.node_address for server in forge.servers]
     for here, there in (servers, servers[::-1]) * (2 * ROUNDS):
-        # It has just looked, and must not go by what it found.
+        # The other server reads first, and must not use that cached result after the push.
         assert tree.sees_newest(at=there)
         tree.commit()
         assert tree.push(at=here)
@@ -56,7 +56,7 @@ def test_a_filer_that_freezes_restarts_and_dies_loses_no_push(
             filer.podman("pause")
             try:
                 print(f"the other volume was pushed to {beside.goes_on():.1f} s after the freeze")
-                time.sleep(max(0.0, begun + FROZEN_SECONDS - time.monotonic()))  # the promise is of so long
+                time.sleep(max(0.0, begun + FROZEN_SECONDS - time.monotonic()))  # the promised duration
             finally:
                 filer.podman("unpause")
             print(f"all went on {all_go_on(trees):.1f} s after it was thawed")
@@ -93,6 +93,6 @@ def test_an_evacuation_that_is_killed_goes_on_when_it_is_typed_again(
         fab,
         trees,
         "storage",
-        # The lock of the one that was killed ends by itself; until then the next one is refused.
+        # The killed controller's lock expires by itself. Until then the next operation is refused.
         free_lock=lambda: None,
     )

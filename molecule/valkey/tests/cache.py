@@ -1,4 +1,4 @@
-"""The scenario's cache as the application and operators see it, and the power switch of its nodes."""
+"""Helpers that use the scenario's cache as the application and operators do, and stop and start its nodes."""
 
 import json
 import os
@@ -72,7 +72,7 @@ def serves() -> bool:
 
 
 class Writes:
-    """Of a client that writes all the time, on the application's host."""
+    """The writes of a client that writes continuously from the application's host."""
 
     def __enter__(self) -> Self:
         command = f"systemd-run --quiet --collect --unit=cache-writer env {PYTHON} -c %s"
@@ -83,7 +83,7 @@ class Writes:
         on_node("db1", "systemctl stop cache-writer.service")
 
     def times(self) -> list[float]:
-        """When it has written."""
+        """The times of its writes."""
         lines = on_node("db1", "journalctl --boot --unit=cache-writer --output=cat").splitlines()
         return [float(line.split()[1]) for line in lines if line.startswith("wrote ")]
 
@@ -96,10 +96,10 @@ def on_node(member: str, command: str) -> str:
 
 
 def seen(member: str) -> dict[str, Any]:
-    """What the member reports, or nothing."""
+    """The member's reported state, or nothing."""
     try:
         return dict(json.loads(on_node(member, "/usr/local/lib/bulkhead/valkey-member status")))
-    except (AssertionError, RuntimeError):  # Valkey does not run, or its host
+    except (AssertionError, RuntimeError):  # Valkey or its host is down
         return {}
 
 
@@ -125,7 +125,7 @@ def podman(action: str, member: str) -> None:
 
 
 def findings() -> list[str]:
-    """What `bulkhead status` finds of the cache."""
+    """The cache findings of `bulkhead status`."""
     nodes = look(environment(), connections, environment().hosts("caches"), patient=True)
     judge = Judge(environment(), Facts(seconds=0, nodes=nodes, answers={}))
     caches(judge)

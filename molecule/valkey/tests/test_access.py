@@ -1,4 +1,4 @@
-"""Who gets into the cache, and what the application may do there."""
+"""Logins to the cache, and the application's permissions."""
 
 import pytest
 import testinfra

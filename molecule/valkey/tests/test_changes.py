@@ -1,4 +1,4 @@
-"""Changes that the role brings to a running cache."""
+"""Changes that the role applies to a running cache."""
 
 import secrets as random
 

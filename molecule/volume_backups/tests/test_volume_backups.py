@@ -43,7 +43,7 @@ def nothing_restored() -> Iterator[None]:
 
 
 def now() -> str:
-    """After this second, something else can happen."""
+    """Returns the current second, and waits until it has passed."""
     at = datetime.now(UTC)
     time.sleep(1.1)  # people type times in whole seconds
     return f"{at:%Y-%m-%d %H:%M:%S} UTC"

@@ -60,7 +60,7 @@ def push(count: int) -> None:
 
 @contextmanager
 def pushing() -> Iterator[None]:
-    """Somebody pushes to both repositories, one push after the other."""
+    """Pushes to both repositories repeatedly during the block."""
     script = shlex.quote(f"GIT={GIT}; HG={HG}; {PUSHES}")
     on_node("worker1", f"systemd-run --quiet --collect --unit=pushes --uid=forge sh -c {script}")
     try:
@@ -78,7 +78,7 @@ def heads(directory: str) -> str:
 
 
 def bulkhead(*words: str, code: int = 0) -> str:
-    """What the command prints."""
+    """Runs the command and returns its output."""
     program = Path(sys.executable).parent / "fab"
     done = subprocess.run(
         [program, *words],
@@ -95,7 +95,7 @@ def bulkhead(*words: str, code: int = 0) -> str:
 
 
 def findings() -> dict[str, str]:
-    """What `bulkhead status` finds of the backups, and what it says to type."""
+    """The backup findings of `bulkhead status`, with their suggested commands."""
     nodes = look(environment, connections, list(environment.everyone.values()), patient=True)
     judge = Judge(environment, Facts(seconds=0, nodes=nodes, answers={}))
     view(judge)

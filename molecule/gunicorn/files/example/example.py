@@ -1,4 +1,4 @@
-"""The smallest application that shows what the tests ask for."""
+"""A minimal application with the behavior that the tests need."""
 
 import os
 import pathlib
@@ -39,9 +39,9 @@ def slow(query):
 
 
 def hold(_query):
-    """A thread is busy for as long as the test wants."""
+    """Keeps a thread busy until the test releases it."""
     while os.path.exists("/run/hold"):
-        time.sleep(0.05)  # between two looks at a condition
+        time.sleep(0.05)  # poll interval
     return "200 OK", [b"done\n"]
 
 
@@ -50,7 +50,7 @@ def which(query):
 
 
 def page(query):
-    """With its length, as Django's pages have it."""
+    """A page with a Content-Length header, like Django's pages."""
     size = int(query["bytes"][0])
     return "200 OK", [b"x" * size], ("Content-Length", str(size))
 

@@ -1,4 +1,4 @@
-"""The ASGI side of the example: what stays open, and what the tests ask of requests."""
+"""The ASGI part of the example: long-lived connections, and the request handlers that the tests need."""
 
 import asyncio
 import os
@@ -30,7 +30,7 @@ async def lifespan(receive, send):
 
 
 async def chat(receive, send):
-    """Returns what it gets, after the name of the release."""
+    """Echoes each message, prefixed with the name of the release."""
     await receive()
     await send({"type": "websocket.accept"})
     while (message := await receive())["type"] == "websocket.receive":
@@ -66,12 +66,12 @@ async def slow(scope, _receive, send):
 
 async def hold(_scope, _receive, send):
     while os.path.exists(os.environ.get("EXAMPLE_HOLD", "/run/hold")):
-        await asyncio.sleep(0.05)  # between two looks at a condition
+        await asyncio.sleep(0.05)  # poll interval
     await answer(send, "done\n")
 
 
 async def hang(_scope, _receive, send):
-    """A thread that nothing ends: cancelling its request has no effect."""
+    """Blocks a thread forever: cancelling its request has no effect."""
     thread = asyncio.get_running_loop().run_in_executor(None, time.sleep, 3600)
     while not thread.done():
         try:

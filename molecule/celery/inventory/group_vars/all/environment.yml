@@ -2,10 +2,10 @@
 environment_name: celery
 internal_network: 198.18.18.0/24
 node_memory_megabytes: 1536
-# No load balancer here: the database's own address stands for the one that leads to the primary.
+# There is no load balancer: the database's own address replaces the virtual address of the primary.
 virtual_addresses:
   - {name: internal, address: 198.18.18.41, kind: internal, owner: db1}
-# The forge, with queues and an entry of each kind; literal, as operations read it.
+# The forge, with queues and an entry of each kind. Operations need literal values.
 application:
   name: forge
   source: examples/forge
@@ -40,7 +40,7 @@ application:
       time_limit_seconds: 70
       memory_megabytes: 512
       drain_deadline_seconds: 80
-    # Its deadline is below its limits, which preflight would refuse: so the tests can have a task returned by it.
+    # Its drain deadline is below its time limits, so that a stop requeues a task. Preflight would refuse this.
     hasty:
       concurrency: 2
       prefetch: 1
@@ -49,7 +49,7 @@ application:
       memory_megabytes: 384
       drain_deadline_seconds: 8
   schedules:
-    # Often: most of these tests wait for runs.
+    # A short interval, because most of these tests wait for runs.
     every_two: {task: forge.statistics, queue: default, every_seconds: 2, missed: skip}
     housekeeping: {task: forge.housekeeping, queue: default, every_seconds: 20, missed: catch_up}
 application_environment:

@@ -28,7 +28,7 @@ application:
       routes: [{path: /}]
       workers: 2
       threads: 4
-      # As long as a slow machine may take for a test.
+      # Long enough for a test on a slow machine.
       timeout_seconds: 100
       server_timeout_seconds: 110
       queue_timeout_seconds: 50

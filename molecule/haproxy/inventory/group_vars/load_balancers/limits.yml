@@ -1,3 +1,3 @@
 ---
-# Few connections, so that a test can take them all.
+# Few connections, so that a test can exhaust them.
 haproxy_memory_megabytes: 64

@@ -2,7 +2,7 @@
 environment_name: nfs_client
 internal_network: 198.18.29.0/24
 node_memory_megabytes: 320
-# Nobody has it: what the application would ask there is not started here.
+# No host has this address: the services that the application would use there do not run here.
 virtual_addresses:
   - {name: internal, address: 198.18.29.101, kind: internal, owner: app1}
 application_environment: {}

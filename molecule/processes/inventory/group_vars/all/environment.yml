@@ -10,7 +10,7 @@ application:
   source: molecule/processes
   wsgi: example:application
   processes:
-    # The second argument shows that text stays text on its way to the command.
+    # The second argument checks that special characters reach the command unchanged.
     events: {command: [python, run.py, 'a "b" $c %i'], copies: 2, memory_megabytes: 64, drain_deadline_seconds: 10}
     bot: {command: [python, run.py, bot], single: true, memory_megabytes: 64, drain_deadline_seconds: 10}
   timers:

@@ -2,11 +2,12 @@
 environment_name: repository_ssh
 internal_network: 198.18.20.0/24
 node_memory_megabytes: 1536
-# No keepalived here: prepare.yml gives the node its public address, and the database's own stands for the internal one.
+# There is no keepalived: prepare.yml gives the node its public address, and the database's own address replaces the
+# internal one.
 virtual_addresses:
   - {name: public, address: 198.18.20.101, kind: public, owner: db1}
   - {name: internal, address: 198.18.20.41, kind: internal, owner: db1}
-# The forge; literal, as operations read it.
+# The forge. Operations need literal values.
 application:
   name: forge
   source: examples/forge
@@ -48,7 +49,7 @@ application_environment:
   FORGE_TRUSTED_ORIGINS: https://forge.example
 haproxy_check_interval_seconds: 1
 haproxy_slow_start_seconds: 1
-# Few, so that a test reaches them.
+# A low limit, so that a test can reach it.
 haproxy_ssh_client_connections: 8
 haproxy_ssh_rate_limit_connections: 2000
 # Several scenarios may share two cores.

@@ -1,6 +1,6 @@
 ---
-# The forge with all that docs/repositories.md and docs/repositories-ssh.md describe, as small as it gets; literal, as
-# operations read it.
+# The smallest forge with everything in docs/repositories.md and docs/repositories-ssh.md. Operations need literal
+# values.
 application:
   name: forge
   source: examples/forge

@@ -3,7 +3,7 @@ environment_name: storage
 internal_network: 198.18.21.0/24
 node_networks:
   - {interface: eth0, network: 198.18.21.0/24}
-# No keepalived here, which is for two or more: prepare.yml gives the one load balancer its addresses.
+# keepalived needs two or more load balancers, so prepare.yml gives the only one its addresses.
 virtual_addresses:
   - {name: public, address: 198.18.21.101, kind: public, owner: lb1}
   - {name: internal, address: 198.18.21.103, kind: internal, owner: lb1}
