@@ -1,4 +1,4 @@
-"""Two load balancers, or three, whose keepalived does what holds say."""
+"""Two or three fake load balancers whose keepalived follows the holds."""
 
 from __future__ import annotations
 
@@ -31,18 +31,18 @@ class Balancers:
         }
         self.kept: dict[str, dict[str, int]] = {}
         self.carried: dict[str, dict[str, Carried]] = {}
-        self.open: dict[str, dict[str, int]] = {}  # an address's connections, with whoever keeps or owns it
-        self.ending = False  # whether connections end by themselves at the second look
+        self.open: dict[str, dict[str, int]] = {}  # an address's connections, on its keeper or owner
+        self.ending = False  # whether connections end by themselves at the second poll
         self.stuck = False
         self.states: dict[str, str] = {}
         self.interrupt_while_held = False
         self.answer = Answer(200, 5)
         self.boots = 0
-        self.neighbours: dict[str, dict[str, str]] = {}  # of a host: whose an address is
+        self.neighbours: dict[str, dict[str, str]] = {}  # each host's neighbour table
         self.asked: list[str] = []  # each round over SSH
         self.cloud_problem = ""
 
-    # what they tell
+    # queries
 
     def look(self) -> Mapping[str, Node]:
         self.asked.append("look")
@@ -115,7 +115,7 @@ class Balancers:
     def command(self, host: str, command: str) -> str:
         return f"ssh {host} {command}"
 
-    # what is done to them
+    # actions
 
     def carry(self, host: str, address: str, of: str, seconds: int) -> None:
         self.log.append(f"{host} carries {NAMES[address]} to {of} for {seconds}")
@@ -136,7 +136,7 @@ class Balancers:
 
     def farewell(self, host: str) -> None:
         self.log.append(f"{host} asks for new connections")
-        # Those of HTTP follow; a shell, or whatever else is no HTTP, stays.
+        # HTTP clients reconnect. Shells and other non-HTTP connections stay.
         for address, ports in self.open.items():
             if address in self.kept.get(host, {}):
                 ports.pop("443", None)
@@ -163,5 +163,5 @@ class Balancers:
         self.boots += 1
 
     def without_words(self) -> list[str]:
-        """The log without what only looks."""
+        """The log without its "ask" entries."""
         return [line for line in self.log if not line.startswith("ask")]

@@ -1,10 +1,10 @@
-"""Time that passes only where the controller waits for other machines."""
+"""A fake clock that advances only when the controller waits for other machines."""
 
 import threading
 
 
 class Clock:
-    """Of the module `time`, what waiting takes."""
+    """The parts of the module `time` that waiting uses."""
 
     def __init__(self) -> None:
         self._now = 0.0

@@ -1,4 +1,4 @@
-"""A cluster for tests of operations: the reference inventory, and facts of it with all well."""
+"""A cluster for tests of operations: the reference inventory, and its facts when healthy."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -77,7 +77,7 @@ def tiers(**variables: Any) -> Inventory:
 
 
 def queue(name: str, **changes: Any) -> rabbitmq.Queue:
-    """One that is empty, and whole."""
+    """An empty, healthy queue."""
     names = tuple(TIERS["brokers"])
     base = rabbitmq.Queue(
         name, "quorum", ready=0, unacked=0, consumers=2, members=names, online=names, leader="mq1",
@@ -87,7 +87,7 @@ def queue(name: str, **changes: Any) -> rabbitmq.Queue:
 
 
 def all_queues(**changes: dict[str, Any]) -> tuple[rabbitmq.Queue, ...]:
-    """Those of the application and the dead letters, with some of them changed."""
+    """The application's queues and the dead letter queue, with some of them changed."""
     names = [*QUEUES, rabbitmq.DEAD_LETTERS]
     letters = {rabbitmq.DEAD_LETTERS: {"consumers": 0}}
     return tuple(queue(name, **{**letters.get(name, {}), **changes.get(name, {})}) for name in names)
@@ -96,7 +96,7 @@ def all_queues(**changes: dict[str, Any]) -> tuple[rabbitmq.Queue, ...]:
 def broker_cluster(
     asked: str = "mq1", queues: tuple[rabbitmq.Queue, ...] | None = None, **changes: dict[str, Any]
 ) -> rabbitmq.BrokerCluster:
-    """As one broker sees it, with some members changed."""
+    """The cluster as one broker sees it, with some members changed."""
     members = tuple(
         replace(
             rabbitmq.Member(name, True, memory_bytes=10**8, memory_limit_bytes=5 * 10**8),
@@ -108,8 +108,10 @@ def broker_cluster(
 
 
 def outdated(nodes: Mapping[str, Node], **critical: frozenset[str] | None) -> dict[str, Node]:
-    """Each broker still says that mq2, which was cut off, has the only copy of `mail`; the copies say what is
-    in `critical`, and where it has nothing that no queue needs this broker."""
+    """Each broker still reports that mq2, which was cut off, has the only replica of `mail`.
+
+    `critical` has the queues that need each broker according to the replicas. The default is none.
+    """
     queues = all_queues(mail={"online": ("mq2",), "leader": "mq2"})
     return {
         name: replace(
@@ -125,7 +127,7 @@ def said(release: str = RELEASE, scheduler: str = "standby: worker1 holds the le
 
 
 def worker_release(**changes: Any) -> Release:
-    """What a worker node runs while all is well."""
+    """The release state of a healthy worker node."""
     running = {RELEASE: "active/running"}
     base = Release(
         current=RELEASE, previous=None, running={}, queues=dict.fromkeys(QUEUES, running),
@@ -197,7 +199,7 @@ def cluster_of(names: list[str], leader: str | None = "db1") -> patroni.Postgres
 
 
 def facts(hosts: Mapping[str, list[str]] = HOSTS, **changes: Node) -> Facts:
-    """All well, with some nodes changed."""
+    """The facts of a healthy cluster, with some nodes changed."""
     nodes = {name: Node(host=name, failed_units=()) for members in hosts.values() for name in members}
     for name in hosts["load_balancers"]:
         nodes[name] = replace(

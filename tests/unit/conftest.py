@@ -1,4 +1,4 @@
-"""What unit tests of several files need."""
+"""Fixtures shared by the unit tests."""
 
 import pytest
 from clock_fake import Clock
@@ -9,7 +9,7 @@ from bulkhead.operations.failover import handover, operation
 
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
-    """A test ends at once, and how it ends does not hang on how busy this machine is."""
+    """A fake clock: tests do not wait, and their results do not depend on this machine's load."""
     made = Clock()
     for module in (waiting, handover, operation):
         monkeypatch.setattr(module, "time", made)

@@ -1,4 +1,4 @@
-"""A drill as it might have been seen: lb1 froze at 6 s, lb2 had its addresses 0.4 s later."""
+"""A sample drill: lb1 froze at 6 s, and lb2 had its addresses 0.4 s later."""
 
 from __future__ import annotations
 

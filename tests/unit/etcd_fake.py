@@ -1,4 +1,4 @@
-"""A member of etcd for real clients: keys, transactions, and leases that end."""
+"""A fake etcd member for real clients: keys, transactions, and leases that expire."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from typing import Any
 
 
 class Store:
-    """What all members share."""
+    """The state that all members share."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()

@@ -1,4 +1,4 @@
-"""Loads a program that runs on nodes, and has no ending to its name, as a module."""
+"""Loads a node program that has no file extension as a module."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def program(path: str) -> Any:
-    """The program at this path of the project; it finds its own neighbours as it does on a node."""
+    """Loads the program at this project path. It can import the files beside it, as on a node."""
     file = ROOT / path
     sys.path.insert(0, str(file.parent))
     try:
@@ -20,7 +20,7 @@ def program(path: str) -> Any:
         spec = importlib.util.spec_from_loader(loader.name, loader)
         assert spec is not None
         module = importlib.util.module_from_spec(spec)
-        sys.modules[loader.name] = module  # where dataclasses look for the module that they are in
+        sys.modules[loader.name] = module  # dataclasses look up their module here
         loader.exec_module(module)
         return module
     finally:

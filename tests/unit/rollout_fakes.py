@@ -1,4 +1,4 @@
-"""A cluster that is played, for tests of what a rollout decides: nodes, marks, a killed controller."""
+"""A fake cluster for tests of a rollout's decisions: nodes, marks, a killed controller."""
 
 from __future__ import annotations
 
@@ -56,8 +56,9 @@ class Killed(BaseException):
 
 
 class Played:
-    """What the nodes and load balancers are. `fails` makes the next call of a verb on a host fail; `bad` is a
-    release whose servers are not up; `seen` is each state that the pool was in."""
+    """The state of the nodes and load balancers. `fails` makes the next call of a verb on a host fail; `bad`
+    is a release whose servers are not up; `seen` is each state that the pool was in.
+    """
 
     has_balancers = True
     pools = POOLS
@@ -70,12 +71,12 @@ class Played:
         self.wrong: set[tuple[str, str]] = set()  # host and release: probes are answered wrongly
         self.left: dict[str, list[int]] = {}
         self.asked: list[str] = []
-        self.without_sessions: list[str] = []  # were switched so
+        self.without_sessions: list[str] = []  # hosts that were switched without sessions
         self.silent: list[str] = []  # load balancers that do not answer
-        self.migrated = "Applying jobs.0002... OK\n"  # what migrations say
+        self.migrated = "Applying jobs.0002... OK\n"  # the output of migrations
         self.dead = False
         self.least = len(hosts)
-        self.crashing: set[tuple[str, str]] = set()  # host and release: HAProxy has others answer for it
+        self.crashing: set[tuple[str, str]] = set()  # host and release: HAProxy retries on other servers
         self.asked_again: Counter[str] = Counter()
         self._lock = threading.Lock()
 
@@ -88,7 +89,7 @@ class Played:
                 raise HostError(host, reason)
 
     def kill(self) -> None:
-        """The controller, between two of its calls."""
+        """Kills the controller between two of its calls."""
         self.dead = True
         raise Killed
 

@@ -1,4 +1,4 @@
-"""Who renews, who gives up and who keeps: the guard's decisions, with a clock of their own."""
+"""When the guard renews, releases or keeps an address, with a fake clock."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def world() -> World:
 
 def test_a_frozen_owner_is_no_reason_for_the_other_not_to_take_it(world: World) -> None:
     world.frozen = {"lb1"}
-    world.run(0.3)  # before keepalived takes it at the earliest
+    world.run(0.3)  # before keepalived can take it
     assert world.given_up["lb2"] == set()
     world.run(5)
     assert world.given_up["lb2"] == set()
@@ -124,7 +124,7 @@ def test_an_owner_whose_keepalived_hangs_renews_nothing(world: World) -> None:
 
 def test_a_cut_between_the_two_moves_nothing(world: World) -> None:
     world.cut_off("lb1", "lb2")
-    world.run(0.3)  # before keepalived takes it at the earliest
+    world.run(0.3)  # before keepalived can take it
     assert world.given_up == {"lb1": set(), "lb2": {V}}
     world.run(60)
     assert world.given_up == {"lb1": set(), "lb2": {V}}
@@ -222,7 +222,7 @@ def test_a_witness_forgets(world: World) -> None:
 def test_a_mark_is_the_same_one_until_its_file_changes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Else each look at one mark, on another clock, would count as one more that keepalived was awake."""
+    """Otherwise each read of the same mark, on another clock, would count as a new keepalived heartbeat."""
     file = tmp_path / "mark"
     monkeypatch.setattr(guard_program, "MARK", file)
     marks = guard_program.Marks()
@@ -239,7 +239,7 @@ def test_a_mark_is_the_same_one_until_its_file_changes(
     assert marks.last() <= guard_program.now(), "a clock that was set back makes no mark of the future"
 
 
-# Runs in a network of its own: what keepalived does to addresses between a look and a renewal.
+# Runs in a separate network namespace. Simulates keepalived changing addresses between a check and a renewal.
 RENEWALS = """
 import json, socket, subprocess, sys
 sys.path.insert(0, sys.argv[1])
@@ -276,7 +276,7 @@ print(json.dumps(found))
 
 
 def test_an_address_that_was_just_taken_away_is_not_put_back() -> None:
-    """By the kernel's own answers: it adds an address that is to be renewed and is not there."""
+    """Uses the real kernel, which adds a missing address when asked to renew it."""
     done = subprocess.run(
         [
             "unshare",
@@ -301,11 +301,11 @@ def test_an_address_that_was_just_taken_away_is_not_put_back() -> None:
     assert found == [here, away, here, away], "the same when it is not told of every change"
 
 
-# --- how it ends --------------------------------------------------------------------------------------------
+# --- shutdown -----------------------------------------------------------------------------------------------
 
 
 class Ending:
-    """The guard's loop on an address of lo, with a clock and a kernel that only write down."""
+    """The guard's loop on an address of lo, with a clock and a kernel that only record calls."""
 
     def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.now, self.listened = 1000.0, 0

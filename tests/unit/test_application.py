@@ -1,4 +1,4 @@
-"""The schema of `application`: each wrong field gets one line that names value, place and mend."""
+"""The schema of `application`: each wrong field gets one line with the value, its location and the fix."""
 
 import copy
 import subprocess
@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 SHARED = yaml.safe_load(
     (ROOT / "inventories/shared/group_vars/all/application.yml").read_text(encoding="utf-8")
 )["application"]
-# What comes in the background is each test's own.
+# Each test defines its own queues and schedules.
 FORGE = {**SHARED, "queues": {}, "schedules": {}}
 
 TCP_POOL = {

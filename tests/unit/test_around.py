@@ -1,4 +1,4 @@
-"""What has to hold before an operation on load balancers and after it: what refuses, and what goes on."""
+"""Checks before and after a load balancer operation: which violations block it and which do not."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def test_who_hears_of_an_earlier_move_in_a_moment_does_not(books: Inventory) -> 
 
 def test_what_the_move_itself_mends_is_shown(books: Inventory, capsys: pytest.CaptureFixture[str]) -> None:
     pair = Balancers(public2="lb1")
-    pair.neighbours = {"app1": {V2: MACS["lb2"]}}  # which is to have it
+    pair.neighbours = {"app1": {V2: MACS["lb2"]}}  # lb2 is the future owner
     back(books, pair)
     assert "app1 would send its packets to another host: this operation fixes it" in capsys.readouterr().out
     assert pair.where == HOME
@@ -125,7 +125,7 @@ def test_a_host_that_takes_a_stranger_for_the_owner_refuses_whatever_moves(books
 def test_a_certificate_that_has_ended_keeps_nobody_on_it(
     books: Inventory, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Everything leaves lb1 because of it; afterwards it is as it was, and no failure of the move."""
+    """All addresses leave lb1 because of it. It is still expired afterwards, which does not fail the move."""
     pair = Balancers()
     pair.told["lb1"] = replace(pair.told["lb1"], certificates={"a.pem": -1})
     over(books, pair, "lb1")
@@ -173,7 +173,7 @@ def test_but_a_restart_that_goes_all_around_meets_it(
     [
         ("restart", "lb2", True),
         ("patch", "lb2", True),
-        ("reload", "lb2", False),  # which a HAProxy that hangs does not hear
+        ("reload", "lb2", False),  # a hung HAProxy ignores a reload
         ("restart", "lb1", False),  # its addresses would go to lb2
     ],
 )

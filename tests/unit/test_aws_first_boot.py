@@ -1,4 +1,4 @@
-"""The first boot of a host in AWS: it publishes its public key. The metadata service is this test's own."""
+"""The first boot of a host in AWS: it publishes its public key. The metadata service is a local fake."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ HOUR, DAY = 3600, 86400
 
 
 def state(**changes: Any) -> dict[str, Any]:
-    """What the leader's program writes."""
+    """The state that the leader's program writes."""
     now = int(time.time())
     last = {
         "label": "20261222-020000F", "kind": "full", "began": now - 6 * HOUR, "ended": now - 5 * HOUR,
@@ -99,7 +99,7 @@ def test_backups_that_are_off() -> None:
 
 
 class Members:
-    """A leader that makes a backup, and reports it at the second look."""
+    """A leader that makes a backup, and reports it at the second poll."""
 
     def __init__(self, *states: dict[str, Any]) -> None:
         self.states = list(states)

@@ -1,4 +1,4 @@
-"""Requirements in the forms that people have them, built by the real build program, with real pip and uv."""
+"""Requirements in their common formats, built by the real build program with real pip and uv."""
 
 import base64
 import hashlib
@@ -263,7 +263,7 @@ def server(tmp_path):
         found.shutdown()
 
 
-# Runs in the build of a package, and writes the command lines of all that led to it.
+# Runs during a package's build, and writes the command lines of all its ancestor processes.
 LOOK = """pid = os.getpid()
     while pid > 1:
         with open({seen!r}, "ab") as file:

@@ -20,7 +20,7 @@ def with_caches() -> Inventory:
 
 
 def seen(first: valkey.Member | None = PRIMARY, second: valkey.Member | None = REPLICA) -> Facts:
-    """All well, with these members. The load balancers use cache1."""
+    """A healthy cluster with these members. The load balancers use cache1."""
     servers = [*all_servers(), server("valkey", "cache1"), server("valkey", "cache2", "down")]
     found = facts(WITH_CACHES)
     changes = {

@@ -1,5 +1,6 @@
-"""The cause of a failure, in what programs print. `failures/` has the output of Django 5.2, Gunicorn 27,
-Celery 5.6 and pip 25, as they gave it for small mistakes."""
+"""Finding the cause of a failure in program output. `failures/` has real output of Django 5.2, Gunicorn 27,
+Celery 5.6 and pip 25 for small mistakes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the role celery is given."""
+"""The filters that compute the inputs of the role celery."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The command line: its names, and how commands end."""
+"""The command line: command names and exit behavior."""
 
 import os
 import subprocess
@@ -174,7 +174,7 @@ def test_an_operand_may_be_left_out(typed: str, there: bool) -> None:
 
 
 def ends(outcome: BaseException | int | None) -> tuple[int, str]:
-    """How a command ends that returns or raises this."""
+    """The outcome of a command that returns or raises this."""
 
     def task(_context: object) -> int | None:
         """A task that is long enough to be described."""

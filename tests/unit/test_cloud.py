@@ -123,7 +123,7 @@ def test_an_environment_is_made_once_and_removed_without_its_data(emulator: Emul
     removing.carry_out(removal.changes, lambda _: None)
     assert aws("whole").removal().changes == ()
     assert own("whole") == []
-    # Made again, the databases get their disks back.
+    # Recreated database hosts get their disks back.
     disks = applied("whole")._account.found["data disk"]
     assert {name: each.id for name, each in disks.items()} == kept
 
@@ -181,7 +181,7 @@ def test_what_was_changed_by_hand_is_corrected() -> None:
         "host db3 is not described any more. Drain it, then type `bulkhead cloud.apply --remove`.",
     ]
     app1 = next(each for each in aws("drift", fewer).instances() if each.name == "app1")
-    assert app1.memory_megabytes == 8192  # what it has, not what it will have
+    assert app1.memory_megabytes == 8192  # its current size, not the planned one
     removing = aws("drift", fewer)
     removing.carry_out(removing.plan(remove=True).changes, lambda _: None)
     assert len(own("drift")) == 5
@@ -203,7 +203,7 @@ def test_credentials_that_are_not_valid_are_named(emulator: Emulator, code: str,
 def test_missing_credentials_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
-    monkeypatch.setattr(boto3, "DEFAULT_SESSION", None)  # it keeps them
+    monkeypatch.setattr(boto3, "DEFAULT_SESSION", None)  # the session caches them
     with pytest.raises(SettingsError, match="There are no AWS credentials"):
         aws("nobody").account()
 
@@ -241,10 +241,10 @@ def test_the_policies_have_each_right_that_a_call_needs_and_no_other(
     again.carry_out(again.removal().changes, lambda _: None)
     table = (*rights.OPERATOR, *rights.REMOVAL)
     needed = {call for right in table for call in right.calls or (right.action,)}
-    # A change of the description.
+    # Only needed when the description changes.
     rare = {"elasticloadbalancing:DeregisterTargets"}
     assert needed - emulator.calls.keys() == rare
-    assert emulator.calls.keys() - needed == {"sts:GetCallerIdentity"}  # everybody may
+    assert emulator.calls.keys() - needed == {"sts:GetCallerIdentity"}  # needs no permission
 
 
 def test_a_disk_in_another_zone_is_an_obstacle() -> None:

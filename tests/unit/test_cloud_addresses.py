@@ -1,4 +1,4 @@
-"""Who has the cloud send an address's packets to it, and when it waits."""
+"""Which load balancer asks the cloud to route an address to it, and when it waits."""
 
 from __future__ import annotations
 

@@ -150,7 +150,7 @@ def test_a_cloud_that_nobody_wrote_a_module_for_is_refused() -> None:
 
 
 class Metadata(BaseHTTPRequestHandler):
-    """Stands for an instance's metadata service: version 2 only, and busy at first."""
+    """Stands in for an instance's metadata service: version 2 only, and busy at first."""
 
     def answer(self, status: int, text: str = "") -> None:
         self.send_response(status)
@@ -187,7 +187,7 @@ def test_credentials_come_from_a_busy_metadata_service() -> None:
             monkeypatch.delenv(name, raising=False)
         setattr(service, "busy", 2)  # noqa: B010 - the class has no such attribute
         threading.Thread(target=service.serve_forever, daemon=True).start()
-        # Set before the other variable lets anything ask.
+        # Set the endpoint before the other variable enables metadata requests.
         monkeypatch.setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", f"http://127.0.0.1:{service.server_port}")
         monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "false")
         client = Aws(REGION, "eni-0")._client()

@@ -1,4 +1,4 @@
-"""The inventory that follows from a cloud environment, and what its hosts accept. Nothing is asked here."""
+"""The inventory derived from a cloud environment, and what its hosts accept. Makes no API calls."""
 
 from typing import Any
 

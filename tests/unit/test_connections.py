@@ -1,4 +1,4 @@
-"""Commands on many hosts at once: bounds, order, and every failure one typed error."""
+"""Commands on many hosts at once: limits, order, and one typed error for every failure."""
 
 import os
 import subprocess
@@ -73,7 +73,7 @@ def test_each_does_not_wait_for_a_host_that_hangs() -> None:
 
 
 def test_each_is_patient_when_more_than_a_quarter_are_late() -> None:
-    """That is a slow machine here and not many dead hosts there."""
+    """This indicates a slow controller rather than many dead hosts."""
     late = threading.Event()
     threading.Timer(0.5, late.set).start()
     found = each(
@@ -124,7 +124,7 @@ def test_answers_of_names_every_host_that_failed() -> None:
 
 
 class Exchanging(Connections):
-    """Keeps what would be sent to a host."""
+    """Records the data that would be sent to a host."""
 
     def __init__(self, code: int = 0, stderr: bytes = b"") -> None:
         super().__init__()
@@ -213,7 +213,7 @@ def test_a_file_with_an_awkward_name_is_one_word() -> None:
 
 
 def test_a_file_of_which_a_part_arrived_replaces_nothing(tmp_path: Path) -> None:
-    """What the host does when the connection is cut: its shell reads the end of the input too early."""
+    """Simulates a cut connection: the host's shell reaches the end of its input too early."""
     target = tmp_path / "file"
     target.write_text("before")
     exchanging = Exchanging()

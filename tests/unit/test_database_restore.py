@@ -9,7 +9,7 @@ import pytest
 from bulkhead.node.database_restore import patroni_state, recovery
 from bulkhead.node.database_restore.place import CLUSTER, Place
 
-# PostgreSQL 17's own words.
+# Real output of PostgreSQL 17.
 BEGINNING = """\
 LOG:  database system was interrupted; last known up at 2026-12-22 14:36:07 UTC
 LOG:  starting point-in-time recovery to 2026-12-22 14:37:20+00

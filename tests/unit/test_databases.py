@@ -28,7 +28,7 @@ class Cluster:
     def __init__(self) -> None:
         self.leader: str | None = "db1"
         self.changes: dict[str, dict[str, Any]] = {}  # of members, as the leader sees them
-        self.nodes: dict[str, Node] = {}  # in place of what a host would report
+        self.nodes: dict[str, Node] = {}  # overrides a host's report
         self.watch: dict[str, patroni.Watch] = {}
         self.paused = False
         self.log: list[str] = []
@@ -195,7 +195,7 @@ def test_a_chosen_host_must_be_fit(books: Inventory, cluster: Cluster) -> None:
     cluster.nodes["db2"] = gone("db2")
     with pytest.raises(RefusedError, match="db2 cannot be reached"):
         switched(books, cluster, "db2")
-    switched(books, cluster)  # db3 is
+    switched(books, cluster)  # db3 is reachable
 
 
 def test_without_a_leader_or_while_paused_nothing_happens(books: Inventory, cluster: Cluster) -> None:

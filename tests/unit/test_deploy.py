@@ -1,6 +1,6 @@
-"""`bulkhead deploy` and `bulkhead rollback` from their words to the ledger, with hosts that are played.
+"""`bulkhead deploy` and `bulkhead rollback` from their arguments to the ledger, with fake hosts.
 
-This inventory has no load balancer: every node is swapped in place. test_rollout_run.py has the others.
+This inventory has no load balancer: every node is swapped in place. test_rollout_run.py has the other cases.
 """
 
 import json
@@ -90,7 +90,7 @@ def release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Release:
 
 
 class Nodes:
-    """Plays the nodes: answers their program and keeps what was asked, in order."""
+    """Fake nodes: responds to calls of their program and records the calls in order."""
 
     def __init__(self, **current: str | None) -> None:
         self.current = current
@@ -152,7 +152,7 @@ class Nodes:
 def run(inventory: Inventory, nodes: Nodes, operation: str = "deploy", **options: Any) -> list[str]:
     told: list[str] = []
     wish = DeployRequest(operation, **{"yes": True, **options})
-    subject.operate(inventory, nodes, wish, told.append)  # type: ignore[arg-type]  # played
+    subject.operate(inventory, nodes, wish, told.append)  # type: ignore[arg-type]  # a fake
     return told
 
 
@@ -246,7 +246,7 @@ def test_one_that_was_cut_short_after_its_last_switch_is_proven_pruned_and_ended
     inventory: Inventory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
 ) -> None:
     nodes = Nodes(app1=OLD, app2=OLD)
-    # A failed proof leaves what a dead controller would: everything switched, and no end.
+    # A failed final check leaves the same state as a dead controller: all switched, but the deploy open.
     with monkeypatch.context() as patched:
         patched.setattr(subject.outside, "prove", fail("no answer from outside"))
         with pytest.raises(FailedError, match="no answer from outside"):
@@ -297,7 +297,7 @@ def test_a_deadline_that_cannot_be_read_is_told_before_anything_is_done(
 
 
 def real_cluster(inventory: Inventory, connections: Any = None, no_actions: Any = None) -> RealDeployCluster:
-    """With lines to the hosts that are played, or that nobody asks for anything."""
+    """The real class, with connections that are fake or unused."""
     return RealDeployCluster(inventory, connections, no_actions, inventory.checked_application())
 
 
@@ -467,5 +467,5 @@ def test_a_drained_worker_is_whole_when_nothing_runs_on_it(inventory: Inventory)
 
     assert found({}).whole
     assert found({}).workers_drained
-    # Something runs there all the same: the switch ends it.
+    # Something still runs there: the switch stops it.
     assert not found({ID: "active/running"}).whole

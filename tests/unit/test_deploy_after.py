@@ -55,7 +55,7 @@ def test_it_runs_once_when_all_nodes_are_switched_and_again_only_if_it_failed() 
     assert cluster.asked == [f"after app1 {NEW} {' '.join(WARM)}"]
     assert again.screen.lines[-2:] == [f"[2/2] app1: {' '.join(WARM)}", "  warmed"]
 
-    # The same release once more: nothing is owed.
+    # The same release again: no command is pending.
     assert Deploy(cluster, operations).plan.after == ()
 
 

@@ -1,4 +1,4 @@
-"""File systems that fill: what the probe notes of them, when they are full, and what bulkhead status says."""
+"""File systems that fill up: the probe's records, the time until full, and the `bulkhead status` findings."""
 
 import json
 import time
@@ -19,7 +19,7 @@ GB = 10**9
 
 
 def raw(used: int = 90, free: int = 10, files: int = 10, **changes: Any) -> dict[str, Any]:
-    """As the probe tells: gigabytes, and inodes of 100."""
+    """The probe's report for these gigabytes, and inodes out of 100."""
     return {
         "path": "/var/lib/postgresql",
         "holds": ["the database", "its WAL"],
@@ -36,7 +36,7 @@ def see(found: dict[str, Any], host: str = "db1", environment: Inventory | None 
     return view(environment or inventory(), facts(**{host: full}))
 
 
-# --- when it is full ---------------------------------------------------------------------------------------
+# --- time until full ---------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_a_damaged_note_is_begun_anew(looks: Path) -> None:
     assert len(json.loads((looks / "%2Fvar.json").read_text())) == 1
 
 
-# --- what is looked at -------------------------------------------------------------------------------------
+# --- which file systems are checked ------------------------------------------------------------------------
 
 
 def test_each_host_has_the_places_of_its_services() -> None:
@@ -109,7 +109,7 @@ def test_each_host_has_the_places_of_its_services() -> None:
     assert places["mq1"]["/var/lib/rabbitmq"] == "the broker"
     assert places["db1"]["/srv/exports/volume1"] == "volume volume1"
     assert all("/var/log" in each for each in places.values())
-    # What others serve is seen by its clients, and by nobody else.
+    # An externally served volume is checked only on its clients.
     clients = {
         name for name, host in environment.everyone.items() if disks.mounted_volumes(environment, host)
     }
@@ -139,7 +139,7 @@ def test_without_a_rate_no_time_is_said() -> None:
         (raw(used=85, free=15), ALL_WELL),
         (raw(used=86, free=14), SOMETHING_WRONG),
         (raw(used=10, free=90, files=86), SOMETHING_WRONG),
-        (raw(used=100, free=0), OUTAGE),  # of the leader: nothing can be written
+        (raw(used=100, free=0), OUTAGE),  # on the leader: nothing can be written
     ],
 )
 def test_how_full_is_too_full(found: dict[str, Any], code: int) -> None:

@@ -1,4 +1,4 @@
-"""Drills: what is refused, in which order things are broken and mended, what follows from what was seen."""
+"""Drills: refusals, the order of faults and recovery, and the verdicts from observations."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ LIMITS = {
 }
 SVG = "{http://www.w3.org/2000/svg}"
 
-# --- what was seen ---
+# --- observations ---
 
 
 def test_a_gap_is_the_longest_time_between_two_good_answers() -> None:
@@ -75,7 +75,7 @@ def test_a_gap_is_the_longest_time_between_two_good_answers() -> None:
 
 
 def test_a_gap_that_begins_before_the_fault_is_told_is_whole() -> None:
-    """The fault's moment is this machine's; the last good answer is the cluster's."""
+    """The time of the fault comes from this machine, and the last good response from the cluster."""
     began, ended = seen.gap([asked(5.5, 10), asked(6.8, 10)], PUBLIC1, BEGAN + 6, BEGAN + 6.9)
     assert round(ended - began, 2) == 1.3
 
@@ -255,7 +255,7 @@ def test_the_timer_goes_last() -> None:
     assert faults.undo().splitlines()[-1].startswith(f"systemctl stop {faults.TIMER}.timer")
 
 
-# --- who may be broken ---
+# --- allowed targets ---
 
 
 def lab(**variables: Any) -> Inventory:
@@ -287,7 +287,7 @@ def test_only_a_lab_is_broken_without_its_name() -> None:
 )
 def test_a_wrong_command_line_touches_nothing(wish: DrillRequest, words: str) -> None:
     with pytest.raises(SettingsError, match=re.escape(words)):
-        operate(lab(), None, wish)  # type: ignore[arg-type]  # it is not come to
+        operate(lab(), None, wish)  # type: ignore[arg-type]  # unused
 
 
 def test_the_load_is_the_same_for_each_address() -> None:
@@ -315,7 +315,7 @@ def test_whoever_has_most_is_struck_and_everything_goes_back_to_where_it_was() -
 # --- the order ---
 
 
-# What was seen, at the addresses of the inventory that these tests have.
+# The observations, with the addresses of these tests' inventory.
 THERE = {
     one.address: other.address
     for one, other in zip(ADDRESSES, make_inventory().virtual_addresses, strict=True)
@@ -323,7 +323,7 @@ THERE = {
 
 
 class Stage:
-    """A scene whose cluster does what a drill says, and writes down what was done."""
+    """A scene whose fake cluster follows a drill's commands and records them."""
 
     def __init__(self, balancers: Balancers, store: Path) -> None:
         self.balancers = balancers
@@ -467,7 +467,7 @@ def test_a_dry_run_changes_nothing(stage: Stage) -> None:
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_whoever_stops_it_leaves_no_fault_behind(stage: Stage, number: signal.Signals) -> None:
     stage.during = lambda: os.kill(os.getpid(), number)
-    # A second one while it mends is not heard.
+    # A second signal during recovery is ignored.
     stage.mending = lambda: os.kill(os.getpid(), signal.SIGINT)
     handlers = [signal.getsignal(each) for each in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)]
     with pytest.raises(CancelledError, match="no fault on lb1 any more") as stopped:
@@ -565,7 +565,7 @@ def test_a_load_balancer_that_cannot_be_asked_for_a_moment_ends_nothing(
 
     stage.well = boots
     if begin is healing:
-        asked.append(0)  # a drill looks once before it begins
+        asked.append(0)  # a drill checks once before it begins
     begin(stage)
     assert len(asked) == 3
 
@@ -642,7 +642,7 @@ def test_a_drill_that_was_cut_short_is_ended_by_healing() -> None:
     assert history.again([began, strikes]) == "bulkhead drill heal"
 
 
-# --- who owns what, as it is told ---
+# --- reports of address owners ---
 
 
 def test_words_are_put_on_this_machines_clock() -> None:
@@ -704,7 +704,7 @@ def test_a_load_balancer_to_which_nobody_listens_any_more_stops_looking() -> Non
 
 
 def podman(folder: Path, *, state: str = "paused") -> Nodes:
-    """A lab whose podman writes down what it is told."""
+    """A lab whose podman records its arguments."""
     program = folder / "podman"
     program.write_text(f'#!/bin/sh\necho "$*" >> {folder}/told\n[ "$1" != inspect ] || echo {state}\n')
     program.chmod(0o755)

@@ -1,4 +1,4 @@
-"""Planned moves of addresses: what moves, in which order, when it is refused, and that nothing stays."""
+"""Planned moves of addresses: what moves, in which order, when it is refused, and the cleanup."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -39,7 +39,7 @@ pytestmark = pytest.mark.usefixtures("clock")
 
 @pytest.fixture
 def books(tmp_path: Path) -> Inventory:
-    """The inventory, with a ledger of its own."""
+    """The inventory, with a separate ledger."""
     return inventory(release_store=str(tmp_path))
 
 
@@ -197,7 +197,7 @@ def test_only_the_old_owners_are_asked_for_their_connections_and_for_nothing_els
 def test_the_deadline_is_not_after_that_of_the_nodes(
     books: Inventory, monkeypatch: pytest.MonkeyPatch, clock: Clock
 ) -> None:
-    """Until then the packets of old connections are carried, however long the move itself took."""
+    """Packets of old connections are forwarded until then, however long the move itself took."""
     pair = Balancers(public2="lb1")
     carry, hold, finish = pair.carry, pair.hold, handover.finish
     carried: list[float] = []
@@ -328,7 +328,7 @@ def test_a_name_that_nobody_knows(books: Inventory) -> None:
 
 def test_an_address_that_comes_back_while_its_connections_are_carried(books: Inventory) -> None:
     pair = Balancers(public2="lb1")
-    # lb1 took it a minute ago, and sends what it does not know to lb2, which keeps the address for them.
+    # lb1 took it a minute ago, and forwards unknown connections to lb2, which keeps the address for them.
     pair.carried = {"lb1": {V2: Carried("own address of lb2", 500)}}
     pair.kept = {"lb2": {V2: 500}}
     back(books, pair)
@@ -358,7 +358,7 @@ def test_with_three_load_balancers_the_bystander_is_held_before_the_owner(books:
     ]
 
 
-# --- what is asked, shown and recorded
+# --- prompts, output and records
 
 
 def test_a_dry_run_changes_nothing(books: Inventory, capsys: pytest.CaptureFixture[str]) -> None:
@@ -385,7 +385,7 @@ def test_the_ledger_has_each_move(books: Inventory) -> None:
     assert '"result": "done"' in entries[-1]
 
 
-# --- when it goes wrong on the way
+# --- failures during a move
 
 
 def test_an_address_that_does_not_move_is_told_and_nothing_stays(books: Inventory) -> None:
@@ -449,7 +449,7 @@ def test_before_the_first_release_a_503_is_an_answer(books: Inventory) -> None:
     assert pair.where == HOME
 
 
-# --- when it is refused
+# --- refusals
 
 
 def refusal(books: Inventory, pair: Balancers) -> RefusedError:
@@ -578,7 +578,7 @@ def test_a_fit_standby_is_not_refused() -> None:
     require_fit([Move(EVERYWHERE[0], "lb1", "lb2")], pair.look(), pair.tell(), pair)
 
 
-# --- what builds on it
+# --- operations that use moves
 
 
 def test_each_load_balancer_is_empty_while_it_is_worked_on(books: Inventory) -> None:
@@ -653,7 +653,7 @@ def test_who_never_gets_ready_is_told_of(books: Inventory, monkeypatch: pytest.M
 
 @pytest.mark.parametrize("at", ["--ready", machine.STARTED])
 def test_without_the_lock_no_load_balancer_is_waited_for(books: Inventory, at: str) -> None:
-    """Not for its boot, nor until it is ready: somebody else operates by now."""
+    """It waits neither for the boot nor for readiness: another operation may be running by now."""
     pair = Balancers()
     work, tried = pair.work, []
 
@@ -716,7 +716,7 @@ def test_work_asks_and_has_a_dry_run(books: Inventory) -> None:
     assert pair.log == []
 
 
-# --- how they are asked
+# --- commands sent to load balancers
 
 
 def test_the_own_address_is_of_the_moved_ones_family(tmp_path: Path) -> None:
@@ -727,12 +727,12 @@ def test_the_own_address_is_of_the_moved_ones_family(tmp_path: Path) -> None:
 
 
 def real_balancers(books: Inventory, connections: Any = None, actions: Any = None) -> RealLoadBalancers:
-    """With lines to the hosts that are played, or that nobody asks for anything."""
+    """The real class, with connections that are fake or unused."""
     return RealLoadBalancers(books, connections, actions)
 
 
 class Line:
-    """SSH that answers with what a program prints, and writes down who was asked for what."""
+    """Fake SSH that returns a program's output, and records each host and command."""
 
     def __init__(self, said: str, silent: str) -> None:
         self.said, self.silent = said, silent

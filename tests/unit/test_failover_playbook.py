@@ -1,4 +1,4 @@
-"""playbooks/failover.yml holds no logic of its own: what it types, and what it reports."""
+"""playbooks/failover.yml is a thin wrapper: tests the command that it runs and the result that it reports."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 
 from bulkhead.config.places import FILES
 
-# What stands for fab writes down what it was asked, and says what it is told to say.
+# The stand-in for fab records its arguments and prints a preset output.
 pytestmark = pytest.mark.real_programs
 FAB = '#!/bin/sh\necho "$*" >> {room}/typed\ncat {room}/said\n'
 

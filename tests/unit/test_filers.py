@@ -1,4 +1,4 @@
-"""Volumes as filers and clients are given them."""
+"""The volume settings that filers and clients receive."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ VOLUMES = [
         "export": "/srv/exports/volume2",
         "state": "retired",
     },
-    {"id": "volume3", "state": "active"},  # no filer's: whoever serves it mounts it as well
+    {"id": "volume3", "state": "active"},  # no filer: its provider also mounts it
 ]
 OPTIONS = ["hard", "lookupcache=pos"]
 MOUNTS = mounts_of(VOLUMES, {"nfs1": "192.0.2.71", "nfs2": "192.0.2.72"})

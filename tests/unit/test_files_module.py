@@ -1,4 +1,4 @@
-"""node_files: all of a task's files change or none does, each in one step, and a dry run tells the truth."""
+"""node_files: all of a task's files change or none does, each atomically, and a dry run is accurate."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ spec = importlib.util.spec_from_file_location("node_files", FILE)
 assert spec is not None
 assert spec.loader is not None
 module = importlib.util.module_from_spec(spec)
-sys.modules["node_files"] = module  # dataclasses look there
+sys.modules["node_files"] = module  # dataclasses look up their module here
 spec.loader.exec_module(module)
 
 USER = pwd.getpwuid(os.getuid()).pw_name
@@ -165,7 +165,7 @@ def test_a_refused_file_leaves_everything_as_it_was(tmp_path: Path) -> None:
         )
     assert tree(tmp_path) == before
     assert str(refused.value).startswith(f"{second}: the new content failed to validate")
-    assert f"no good: {second}" in str(refused.value)  # and not the name that it had for the check
+    assert f"no good: {second}" in str(refused.value)  # not its temporary name during the check
 
 
 def test_the_check_sees_the_new_content_and_those_before_it(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""bulkhead_files as a role uses it: ansible-playbook on this machine, in a directory of the test's own."""
+"""bulkhead_files as a role uses it: ansible-playbook on this machine, in a temporary directory."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ GROUP = grp.getgrgid(os.getgid()).gr_name
 
 
 class Role:
-    """One role with one task, whose handlers say their names."""
+    """One role with one task, whose handlers print their names."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -51,7 +51,7 @@ class Role:
         strategy: str = "mitogen_linear",
         rounds: Sequence[Mapping[str, str]] = ({},),
     ) -> subprocess.CompletedProcess[str]:
-        """The role once for each round, with its variables, in one process: to start one takes seconds."""
+        """Runs the role once per round with its variables, in one process, since a start takes seconds."""
         play = {"hosts": "localhost", "gather_facts": False, "roles": ["trial"]}
         plays = [
             {**play, "name": f"round {number}", "vars": dict(each)} for number, each in enumerate(rounds)
@@ -112,7 +112,7 @@ def test_a_changed_file_tells_its_own_handlers_and_no_others(role: Role, strateg
         entry("one", content="{{ first }}", notify="A"),
         entry("two", content="{{ second }}", notify=["B", "C"]),
     ]
-    # The same task with a loop: each of its turns tells what it changed.
+    # The same task with a loop: each iteration reports its changes.
     loop = [{"name": "A", "text": "same\n"}, {"name": "B", "text": "{{ second }}"}]
     looped = [entry("{{ item.name }}", content="{{ item.text }}", notify="{{ item.name }}")]
     rounds = [{"first": "1", "second": "1"}, {"first": "1", "second": "1"}]
@@ -172,7 +172,7 @@ def test_a_dry_run_shows_the_diff_and_no_secret(role: Role) -> None:
     assert f"{role.live}/closed: is new; its content is secret" in told.stdout
     done = role.run(files, *words, "--diff", "-vvv")
     assert (role.live / "closed").read_text() == "hunter2\n"
-    # The play's own options name it, and nothing else does.
+    # The secret appears only in the play's own options.
     shown = [line for line in (told.stdout + done.stdout).splitlines() if "hunter2" in line]
     assert [line for line in shown if "word=hunter2" not in line] == []
 

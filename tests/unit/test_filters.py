@@ -1,4 +1,4 @@
-"""The shapes that roles ask for, by way of the filters themselves."""
+"""The data structures that roles need, tested through the filters."""
 
 import functools
 import importlib.util
@@ -96,7 +96,7 @@ def test_with_pgbouncer_only_commands_have_connections_of_their_own(filters: Fil
 
 
 def test_as_many_nodes_hold_twice_as_a_deploy_switches_at_once(filters: Filters) -> None:
-    """Of eight application nodes a deploy switches two at a time, and half of them when it is told to."""
+    """A deploy switches two of eight application nodes at a time, or half of them if configured so."""
     assert filters["database_connections"](changed(), 8, 2, "25%")["switch"] == 2 * 15
     assert filters["database_connections"](changed(), 8, 2, "50%")["switch"] == 4 * 15
     assert filters["database_connections"](changed(), 1, 40, "50%")["switch"] == 20 * 4
@@ -140,5 +140,5 @@ def test_postgres_fits_its_node_even_when_every_connection_sorts(filters: Filter
     sizing = filters["postgres_sizing"](megabytes, connections)
     assert sizing["shared_buffers_megabytes"] == megabytes // 4
     worst = sizing["shared_buffers_megabytes"] + 2 * connections * sizing["work_mem_megabytes"]
-    # Below 1 GiB the least that work_mem may sensibly be, 1 MB, is what rules.
+    # Below 1 GiB, work_mem stays at its practical minimum of 1 MB.
     assert worst <= megabytes or sizing["work_mem_megabytes"] == 1

@@ -25,7 +25,7 @@ def gunicorn(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def asgi(gunicorn: Path, tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Pool]:
-    """One process with two places for requests. Its parameter is the drain deadline."""
+    """One process with two request slots. Its parameter is the drain deadline."""
     pool = Pool(
         gunicorn, tmp_path, "asgi_worker", "live:application",
         workers=1, worker_connections=2, timeout=3, asgi_disconnect_grace_period=3,
@@ -58,7 +58,7 @@ def test_a_release_gets_requests_when_it_is_current(pool: Pool) -> None:
     pool.start("old")
     with ThreadPoolExecutor() as clients:
         early = clients.submit(pool.ask, "/")
-        time.sleep(1.5)  # a worker looks at the link once a second
+        time.sleep(1.5)  # a worker checks the link once a second
         assert not early.done()
         pool.switch("old")
         assert early.result()[0] == 200
@@ -144,9 +144,9 @@ def test_what_stays_open_takes_no_place_of_a_request(asgi: Pool) -> None:
         streams = [clients.submit(asgi.ask, "/live/events?seconds=5", headers=STAYS) for _ in range(5)]
         (asgi.directory / "hold").touch()
         busy = [clients.submit(asgi.ask, "/hold") for _ in range(2)]
-        time.sleep(1)  # until both places are taken
+        time.sleep(1)  # until both slots are taken
         late = clients.submit(asgi.ask, "/")
-        time.sleep(1)  # in which it would be answered
+        time.sleep(1)  # long enough for a response
         assert not late.done()
         (asgi.directory / "hold").unlink()
         assert late.result()[0] == 200

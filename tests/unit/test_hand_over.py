@@ -1,4 +1,4 @@
-"""The nodes' part of a hand-over, with the kernel of this machine in a network namespace of its own."""
+"""The nodes' part of a hand-over, on this machine's kernel in a separate network namespace."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def node(tmp_path: Path) -> Iterator[Node]:
     (tmp_path / "members").write_text(json.dumps(MEMBERS))
     for name in ("hold", "haproxy", "bin"):
         (tmp_path / name).mkdir()
-    # What it is asked to forget is written down: this machine may not have the real one.
+    # A fake conntrack that records its arguments: this machine may not have the real one.
     (tmp_path / "bin/conntrack").write_text(f'#!/bin/sh\necho "$@" >> {tmp_path}/forgotten\n')
     (tmp_path / "bin/conntrack").chmod(0o755)
     # This machine's networkd has nothing to do with the node; molecule/keepalived has a real one.
@@ -85,7 +85,7 @@ def node(tmp_path: Path) -> Iterator[Node]:
     process = subprocess.Popen(["unshare", "--map-root-user", "--net", "sleep", "60"])
     try:
         made = Node(process, tmp_path)
-        # The program that unshare becomes: by then the network is there, and who is root in it.
+        # Wait until unshare executes the program: by then the namespace and its root mapping exist.
         name = Path(f"/proc/{process.pid}/comm")
         assert look_until(lambda: name.read_text() == "sleep\n", seconds=10, poll_seconds=0.01), (
             "no network namespace: `unshare --map-root-user --net` does not work"
@@ -136,7 +136,7 @@ def test_what_is_away_is_named(node: Node) -> None:
 
 
 def test_networkd_has_no_say_in_the_rules_of_any_version(node: Node) -> None:
-    """It removes those that are not the kernel's, and an earlier version laid such."""
+    """networkd removes rules that are not marked as the kernel's, and an earlier version added such rules."""
     node.run("ip", "rule", "add", "pref", "100", "lookup", "local")
     node.run("ip", "rule", "add", "pref", "10", "fwmark", "6200", "lookup", "6200")
     node("lay")
@@ -149,7 +149,7 @@ def test_networkd_has_no_say_in_the_rules_of_any_version(node: Node) -> None:
 
 
 def test_a_strict_reverse_path_filter_is_loosened(node: Node) -> None:
-    """It would drop what the other load balancer sends on for a client behind another interface."""
+    """It would drop packets that the other load balancer forwards for a client behind another interface."""
     node("lay")
     node.run("sysctl", "--write", "net.ipv4.conf.eth0.rp_filter=1")
     assert any("all/rp_filter" in each for each in hand_over_missing(node))
@@ -307,7 +307,7 @@ def test_how_long_a_replaced_worker_lives(
 
 
 def connections_while(node: Node, script: str) -> list[dict[str, dict[str, int]]]:
-    """What `connections` says each time that the script asks; it has a server on an address of the node's."""
+    """The output of `connections` at each call in the script, which has a server on a node address."""
     node.run("ip", "address", "add", "192.0.2.101/32", "dev", "lo")
     begin = (
         "import socket, subprocess, sys\n"
@@ -333,7 +333,7 @@ def test_who_asks_each_second_gets_the_connections_and_no_more(node: Node) -> No
 
 
 def test_an_answer_that_is_still_being_sent_is_a_connection(node: Node) -> None:
-    """HAProxy has closed it, and the kernel has not: who took it for ended would cut a download."""
+    """HAProxy has closed it, but the kernel has not. Treating it as ended would cut a download."""
     script = (
         "client = socket.create_connection(here)\n"
         "taken, _ = server.accept()\n"

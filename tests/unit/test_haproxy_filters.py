@@ -1,4 +1,4 @@
-"""What the haproxy role's templates are given."""
+"""The filters that compute the inputs of the haproxy role's templates."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def test_an_old_worker_outlives_every_drain_and_what_applications_keep(deadlines
 
 
 def test_a_server_gets_no_more_requests_than_it_has_threads() -> None:
-    """What waits in Gunicorn is in front of health checks."""
+    """Requests queued in Gunicorn would delay health checks."""
     pages = {"kind": "http", "port": 8001, "workers": 2, "threads": 5, **TIMES}
     git = {"kind": "tcp", "port": 2222, "listen_port": 2222, "max_connections": 7, **TIMES}
     pools = filters.haproxy_pools({"pools": {"web": pages, "ssh": git}}, [])

@@ -1,4 +1,4 @@
-"""haproxy-marks and haproxy-block, away from a HAProxy: what is kept, what is taken over, what is refused."""
+"""haproxy-marks and haproxy-block without HAProxy: the state they keep and adopt, and their refusals."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Health checks ask as a browser does, and take any page of an application without a path for them."""
+"""Health checks send browser-like requests, and accept any page if the application has no health path."""
 
 from __future__ import annotations
 

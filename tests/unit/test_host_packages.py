@@ -41,7 +41,7 @@ def test_a_machine_that_cannot_carry_the_lab_is_told_in_one_line(
 ) -> None:
     instead = tmp_path / "instead"
     instead.write_text(content)
-    # A copy of the program in a project with no lab: what is there already is not asked for again.
+    # Copy the program to a project without a lab: it does not check again for what already exists.
     program = tmp_path / "scripts/host-packages"
     program.parent.mkdir()
     program.write_text((ROOT / "scripts/host-packages").read_text())

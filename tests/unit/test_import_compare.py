@@ -1,4 +1,4 @@
-"""Two tables are compared while users write to one of them: a change on its way is no difference."""
+"""Comparing two tables while users write to one: a change still being replicated is not a difference."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ TABLE = pair.Table("public.orders", 100, 8192, 1)
 
 @dataclass
 class Side:
-    """One bucket of rows. Each look finds the next state, and the last one stays."""
+    """One bucket of rows. Each read returns the next state, and the last state repeats."""
 
     states: list[Collection[int]]
     version: int = 150000
@@ -57,7 +57,7 @@ def test_equal_tables() -> None:
 
 
 def test_a_change_on_its_way_is_no_difference() -> None:
-    # A row is written after the first look at the source, and again between the others.
+    # A row is written after the first read of the source, and again between the other reads.
     assert differences([{1, 2}, {1, 2, 3}, {1, 2, 3, 4}], [{1, 2, 3}, {1, 2, 3, 4}]) == 0
     # A row changes all the time, and the copy is always one change ahead or behind.
     assert differences([{1}, {2}, {3}, {4}, {5}, {6}, {7}], [{9}, {3}, {5}, {6}]) == 0

@@ -23,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[2]
 MANAGE = 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.settings")\n'
 WSGI = MANAGE + "application = get_wsgi_application()\n"
 APPS = 'INSTALLED_APPS = ["django.contrib.staticfiles"]\nSTATIC_ROOT = "static"\n'
-# Of `django-admin startproject`, as far as it matters.
+# The relevant parts of the output of `django-admin startproject`.
 STARTED = """
 from pathlib import Path
 BASE_DIR = Path(__file__).resolve().parent.parent

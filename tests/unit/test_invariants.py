@@ -1,4 +1,4 @@
-"""What `bulkhead lb.invariants` takes for broken."""
+"""The violations that `bulkhead lb.invariants` reports."""
 
 import json
 from dataclasses import replace
@@ -99,7 +99,7 @@ def test_each_is_said_and_below_it_what_to_type(
     pair = Balancers()
     pair.neighbours = {} if well else {"app1": {V1: MACS["lb2"]}}
     monkeypatch.setattr(invariants, "RealLoadBalancers", lambda *_: pair)
-    code = invariants.run(inventory(), None)  # type: ignore[arg-type]  # the pair is asked
+    code = invariants.run(inventory(), None)  # type: ignore[arg-type]  # uses the fake pair
     said = capsys.readouterr().out
     assert code == (0 if well else invariants.BROKEN)
     assert ("!! every host sends packets to the owner" in said) == (not well)

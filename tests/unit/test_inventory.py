@@ -213,7 +213,7 @@ class FakeAnsible:
 
 def load_with(fake: FakeAnsible, monkeypatch: pytest.MonkeyPatch) -> inventories.Inventory:
     monkeypatch.setattr(subprocess, "run", fake.run)
-    monkeypatch.delenv("BULKHEAD_STATE", raising=False)  # or the lab would keep what the fake says
+    monkeypatch.delenv("BULKHEAD_STATE", raising=False)  # or the lab would cache the fake's output
     return inventories.load()
 
 

@@ -1,4 +1,4 @@
-"""Which load balancer is first for which address, and numbers that stay when addresses come and go."""
+"""The preferred load balancer of each address, and router ids that stay stable when addresses change."""
 
 from __future__ import annotations
 
@@ -131,7 +131,7 @@ def test_router_ids_stay_when_an_address_goes() -> None:
 
 
 def test_a_router_id_stays_when_the_address_that_took_its_place_goes() -> None:
-    """As load balancers tell it that are not converged yet, and one that is new."""
+    """Uses the reports of load balancers that are not converged yet, and of a new one."""
     public, internal = "192.0.2.101", "198.51.100.101"
     instances = [{"address": f"{each}/24", "router_id": 0} for each in (public, internal)]
     first = plugin.keepalived_used_router_ids(instances, [[], []])
@@ -157,7 +157,7 @@ def test_an_interface_needs_an_address_besides_virtual_ones() -> None:
     instances = [
         {"interface": "eth0", "address": "192.0.2.101/24"},
         {"interface": "eth1", "address": "198.51.100.101/24"},
-        {"interface": "eth2", "address": "2001:db8::101/64"},  # it has a link-local address of its own
+        {"interface": "eth2", "address": "2001:db8::101/64"},  # it has its own link-local address
     ]
     assert plugin.keepalived_bare_interfaces(instances, shown) == ["eth1"]
 

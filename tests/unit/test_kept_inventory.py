@@ -1,4 +1,4 @@
-"""A lab's inventory is read once, as long as nothing that it comes from has changed."""
+"""A lab's inventory is cached until one of its sources changes."""
 
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What the first process of a node with its own kernel makes of its words."""
+"""How the first process of a node with its own kernel parses its arguments."""
 
 from __future__ import annotations
 

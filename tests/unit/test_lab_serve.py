@@ -1,4 +1,4 @@
-"""What `bulkhead lab.up` leaves for a person's shell."""
+"""The shell environment that `bulkhead lab.up` writes for the user."""
 
 import subprocess
 from pathlib import Path

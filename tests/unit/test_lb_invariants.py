@@ -1,4 +1,4 @@
-"""What a load balancer tells its monitoring: by real answers in a network of its own, and the text."""
+"""A load balancer's report to monitoring: real replies in a separate network namespace, and the output."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_a_name_cannot_break_out_of_its_label() -> None:
     assert look.labels({"file": 'a"} 5\\'}) == '{file="a\\"} 5\\\\"}'
 
 
-# Two networks, joined by a wire: who answers for an address on the other side, and who does not.
+# Two linked network namespaces, to test which side replies for an address.
 NEIGHBOURS = """
 import json, subprocess, sys, time
 sys.path.insert(0, sys.argv[1])
@@ -107,7 +107,7 @@ finally:
 
 
 def test_who_answers_for_an_address_is_counted() -> None:
-    """Nobody; an old owner that keeps it on lo; the other; both; this one."""
+    """Cases: no host, a former owner that keeps it on lo, the other host, both hosts, this host."""
     done = subprocess.run(
         [
             "unshare",

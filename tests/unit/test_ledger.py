@@ -1,4 +1,4 @@
-"""The ledger in etcd, what it tells of an operation, and what bulkhead status makes of it."""
+"""The ledger in etcd, its records of an operation, and how `bulkhead status` shows them."""
 
 import json
 import threading
@@ -21,7 +21,7 @@ ENDED = {**BEGAN, "event": "ended", "seconds": 4.0}
 
 
 class Store:
-    """Keys and values; it can be away for a while."""
+    """A key-value store that can be unavailable for a while."""
 
     def __init__(self) -> None:
         self.pairs: dict[str, str] = {}
@@ -66,7 +66,7 @@ def test_entries_are_in_etcd_in_their_order_also_when_it_was_away(
     (entries,) = ledger.read(store).values()
     assert [entry["event"] for entry in entries] == ["began", "drained", "ended"]
     assert entries == [json.loads(line) for line in (tmp_path / "operations.jsonl").read_text().splitlines()]
-    # What is written afterwards is no part of it.
+    # Later entries do not belong to it.
     ledger.write(inventory, "lb.failback", "without lock")
     assert len(ledger.read(store)) == 1
 
@@ -223,7 +223,7 @@ def told(lock: dict[str, Any], entries: list[dict[str, Any]], revision: int | No
 
 
 def seen(operations: Operations) -> View:
-    # The first member is down; another tells.
+    # The first member is down, so another one responds.
     db1, db2 = Node(host="db1", unreachable="no answer"), Node(host="db2", operations=operations)
     return view(tiers(), facts(db1=db1, db2=db2))
 
@@ -313,7 +313,7 @@ def test_a_deploy_that_did_not_end_is_told_also_after_other_operations() -> None
     undrain = {**BEGAN, "operation": "undrain", "host": "app2", "pools": ["web", "api"]}
     done = {**undrain, "event": "ended", "result": "done", "seconds": 1.0}
     found = with_app2_drained([[DEPLOY, *DRAINED, BACK, FAILED], [undrain, done]])
-    # Drained again since then, by nobody that the ledger knows: that is an operator's.
+    # It was drained again later with no ledger entry, so the drain counts as an operator's.
     assert [mend for _, mend in found] == ["bulkhead rollback", "bulkhead undrain app2"]
 
 

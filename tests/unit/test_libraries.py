@@ -12,7 +12,7 @@ from test_derived_settings import BROKER, CACHE, DATABASE
 
 from bulkhead.config.derived_settings import derived_settings
 
-PASSWORD = "p;a%s/w@o:r d?#&+=é$€'\"\\"  # each character that a URL has a use for
+PASSWORD = "p;a%s/w@o:r d?#&+=é$€'\"\\"  # every character that is special in a URL
 LIBRARIES = (
     "dj-database-url==3.0.1",
     "django==5.2.19",

@@ -127,7 +127,7 @@ def test_the_terminal_is_whole_after_an_error_and_what_was_said_stays(error: typ
         operate()
     assert "a line [not markup] to keep" in screen.getvalue()
     assert screen.getvalue().rfind("\x1b[?25h") > screen.getvalue().rfind("\x1b[?25l"), "the cursor is back"
-    view.say("after")  # the caller's last words come when the view is closed
+    view.say("after")  # the caller's last message comes after the view is closed
 
 
 def test_a_line_is_printed_without_the_views_lock() -> None:

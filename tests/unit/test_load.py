@@ -1,4 +1,4 @@
-"""The load of the cluster's proofs has to see what clients lose: here a server loses it on purpose."""
+"""The cluster tests' load generator must detect lost requests. Here a server loses them on purpose."""
 
 import http.server
 import socketserver

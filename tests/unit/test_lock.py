@@ -1,4 +1,4 @@
-"""The environment's lock: who gets it, how it is kept and lost, and what a host lets through."""
+"""The environment's lock: how it is acquired, renewed and lost, and which commands a host accepts."""
 
 import json
 import subprocess
@@ -19,7 +19,7 @@ from bulkhead.errors import CommandError, LostError, NewerError, OvertakenError,
 
 
 class Store:
-    """etcd with one key, as the gateway tells of it."""
+    """A fake etcd gateway with one key."""
 
     def __init__(self) -> None:
         self.revision = 10
@@ -74,7 +74,7 @@ def test_it_is_taken_once_and_the_next_one_hears_who_has_it(monkeypatch: pytest.
     with pytest.raises(RefusedError, match=r"ann@laptop has been running deploy since .* UTC") as refused:
         take(store, "drain worker1")
     assert "within 60 s" in refused.value.mend
-    assert store.revoked == ["2"]  # no lease is left behind by who was refused
+    assert store.revoked == ["2"]  # a refused operation leaves no lease behind
     held.release()
     assert take(store, "drain worker1").token.revision > held.token.revision
 
@@ -144,7 +144,7 @@ class Connections:
 
 def actions(directory: Path, revision: int, cluster: str = "77") -> Actions:
     held = Lock(Store(), "1", Token(cluster, revision), lock.now_seconds())
-    return Actions(Connections(directory), held)  # type: ignore[arg-type]  # played
+    return Actions(Connections(directory), held)  # type: ignore[arg-type]  # a fake
 
 
 def run(by: Actions, command: str = "echo done") -> str:

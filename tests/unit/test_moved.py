@@ -50,7 +50,7 @@ def test_a_released_module_offers_what_it_did(module):
 
 
 def accepts(function, arguments):
-    """Whether it can be called as before: by place, and by name for those behind a `*`."""
+    """Whether it can be called as before: by position, and by keyword for arguments after a `*`."""
     taken = [each for each in inspect.signature(function).parameters.values() if each.name != "self"]
     if any(each.kind is each.VAR_POSITIONAL for each in taken):
         return True

@@ -1,4 +1,4 @@
-"""What a device may have on it, and that none of it is taken for nothing: on files, with the real blkid."""
+"""A device with any content is never treated as empty. Tested on files, with the real blkid."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SIZE = 64 * MEBIBYTE
 
 
 class Module:
-    """What the functions ask of Ansible's."""
+    """The parts of Ansible's module class that the functions use."""
 
     @staticmethod
     def run_command(command: list[str]) -> tuple[int, str, str]:

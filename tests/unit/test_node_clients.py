@@ -1,4 +1,4 @@
-"""What the programs of hosts share: the client of etcd, files that are replaced whole, words for systemd."""
+"""Code shared by node programs: the etcd client, atomic file replacement, and systemd notifications."""
 
 from __future__ import annotations
 

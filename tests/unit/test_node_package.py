@@ -63,7 +63,7 @@ def test_a_launcher_changes_with_what_it_loads_and_only_then(
     monkeypatch.setattr(plugin, "SOURCES", tmp_path)
     names = ["haproxy-block", "haproxy-old-workers"]
     before = [plugin.launcher(name) for name in names]
-    with (tmp_path / "files.py").open("a") as file:  # which haproxy-old-workers does without
+    with (tmp_path / "files.py").open("a") as file:  # haproxy-old-workers does not import this
         file.write("# changed\n")
     after = [plugin.launcher(name) for name in names]
     assert after[0] != before[0]
@@ -117,7 +117,7 @@ def test_a_probe_of_several_programs_starts_on_a_bare_host() -> None:
 
 
 def test_roles_name_programs_and_handlers_that_exist() -> None:
-    """Ansible looks for a handler when the file changes: a wrong name would be found that day only."""
+    """Ansible looks up a handler only when the file changes, so a wrong name goes unnoticed until then."""
     named = 0
     for file in (ROOT / "roles").glob("*/tasks/*.yml"):
         for text in re.findall(r"\{\{ ((?:(?!\{\{ ).)*?) \| node_programs", file.read_text(), re.DOTALL):

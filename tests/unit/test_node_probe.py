@@ -1,4 +1,4 @@
-"""What the probe makes of a broker's answer to which queues need it. The API is played; TLS is left aside."""
+"""How the probe parses a broker's list of the queues that need it. Uses a fake API without TLS."""
 
 import http.client
 import http.server

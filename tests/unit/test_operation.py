@@ -1,4 +1,4 @@
-"""What is the same around every operation."""
+"""The setup and cleanup that all operations share."""
 
 import json
 from pathlib import Path
@@ -54,7 +54,7 @@ def test_its_name_is_the_ledgers(here: Inventory) -> None:
 
 def test_who_may_go_without_the_lock_says_why(here: Inventory) -> None:
     operation = Operation(here, "lb.failover")
-    with operation.locked(None, without="etcd is down", may_go_without=True) as actions:  # type: ignore[arg-type]  # nobody is asked
+    with operation.locked(None, without="etcd is down", may_go_without=True) as actions:  # type: ignore[arg-type]  # unused
         assert actions.lock is None
     (entry,) = ledger_of(here)
     assert (entry["event"], entry["reason"]) == ("without lock", "etcd is down")

@@ -1,4 +1,4 @@
-"""bulkhead_packages: when apt is asked, and with what."""
+"""bulkhead_packages: when it calls apt, and with which arguments."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ spec.loader.exec_module(plugin)
 
 @pytest.fixture
 def run(monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Runs the plugin on a host of which dpkg tells `told`; answers with the result and what apt got."""
+    """Runs the plugin on a host where dpkg prints `told`. Returns the result and apt's arguments."""
 
     def go(told: list[str], fails: int = 0, **arguments: Any) -> tuple[dict[str, Any], list[dict[str, Any]]]:
         given: list[dict[str, Any]] = []

@@ -1,4 +1,4 @@
-"""PostgreSQL's cluster as Patroni tells it."""
+"""PostgreSQL's cluster as Patroni reports it."""
 
 from bulkhead.cluster import patroni
 

@@ -60,5 +60,5 @@ def test_missing_wal_is_a_gap_unless_the_leader_still_sends_it() -> None:
     assert gaps == [7, 8]
     assert lost_since(archived, gaps) == 1060
     assert lost_since(archived, []) is None
-    # Nothing came since the last backup: the leader sends, or cannot.
+    # No WAL has arrived since the last backup: the leader is still sending, or cannot send.
     assert missing({}, 5, waiting=()) == []

@@ -46,7 +46,7 @@ def test_a_task_that_waits_for_its_time_takes_no_place(worker: Any) -> None:
     subscription.update()
     assert worker.task_consumer.asked == AGAIN
     subscription.update()
-    worker.qos.value = 4  # its time has come
+    worker.qos.value = 4  # the task is due
     subscription.update()
     assert worker.task_consumer.asked == AGAIN
 

@@ -1,6 +1,6 @@
-"""Each bad input of an inventory gets one line that names the value, where it stands and what to do.
+"""Each bad input of an inventory gets one line with the value, its location and the fix.
 
-The lines stand in docs/application.md, which is what an operator reads: here each is proved.
+docs/application.md lists these lines for operators. These tests check each one.
 """
 
 import copy
@@ -86,7 +86,7 @@ SPECS = {
 
 
 class World:
-    """A sound inventory, for a test to break in one place."""
+    """A valid inventory, for a test to break in one place."""
 
     def __init__(self) -> None:
         self.application = copy.deepcopy(FORGE)
@@ -181,7 +181,7 @@ def _add(part: str, name: str, value: Any) -> Callable[[World], None]:
 
 
 def _queue(fields: dict[str, Any], **on_hosts: dict[str, Any]) -> Callable[[World], None]:
-    """A queue that the workers serve; `on_hosts` is what a host's own variables make of it there."""
+    """A queue that the workers serve. `on_hosts` has the overrides from a host's own variables."""
 
     def change(world: World) -> None:
         world.application["queues"]["default"] = {**QUEUE, **fields}
@@ -199,7 +199,7 @@ def _unserved(world: World) -> None:
 
 
 def _none_of(tier: str) -> Callable[[World], None]:
-    """A queue in an inventory that has nobody for it."""
+    """A queue in an inventory that lacks the hosts for it."""
 
     def change(world: World) -> None:
         _queue({})(world)
@@ -285,7 +285,7 @@ def _no_site(world: World) -> None:
         del world.hosts[host]["haproxy_site"]
 
 
-# What is broken, by the name that docs/application.md has for it beside the line that says so.
+# The broken inputs, keyed by the name beside their message in docs/application.md.
 CASES: dict[str, Callable[[World], None]] = {
     "a required variable of a role is missing": _no_site,
     "a variable of a role has the wrong type": _host("lb1", "haproxy_threads", "many"),
@@ -772,7 +772,7 @@ def test_patterns_mean_what_they_mean_to_ansible(pattern: str, hosts: list[str])
     assert hosts_of(pattern, groups, ["a1", "a2", "b1"], variables.get) == hosts
 
 
-# What stands in two places
+# Values defined in two places
 
 
 def test_the_clients_timeout_is_that_of_the_template() -> None:

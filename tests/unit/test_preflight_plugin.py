@@ -41,7 +41,7 @@ def preflight(*inventories: str | Path, strategy: str = "mitogen_linear") -> sub
 
 @pytest.fixture(scope="module")
 def state(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """What `make up` adds to the inventory of the lab, or an operator to that of production: the secrets."""
+    """The secrets, which `make up` adds to the lab's inventory and an operator adds to production's."""
     path = tmp_path_factory.mktemp("state")
     names = yaml.safe_load(APPLICATION.read_text(encoding="utf-8"))["application"]["secrets"]
     secrets.write(path / "group_vars/all/secrets.yml", secrets.complete({}, "trial", names), vault=False)
@@ -91,7 +91,7 @@ def test_all_problems_are_shown_with_file_and_line_and_no_traceback(state: Path,
 
 
 def lines_for(state: Path, directory: Path, variables: str, hosts: str = "all: {}\n") -> list[str]:
-    """What preflight says of an inventory with these hosts more, and these variables of all."""
+    """Preflight's messages for an inventory with these extra hosts and these variables for all hosts."""
     (directory / "own/group_vars/all").mkdir(parents=True)
     (directory / "own/hosts.yml").write_text(hosts)
     (directory / "own/group_vars/all/own.yml").write_text(variables)

@@ -72,7 +72,7 @@ class Host:
         self._messages = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self._messages.bind(str(address))
         self.said: list[str] = []
-        # As systemd does: a service that sends faster than it is heard stands still.
+        # Keep reading, as systemd does: a service blocks if it sends faster than its messages are read.
         threading.Thread(target=self._hear, daemon=True).start()
         self.process = subprocess.Popen(
             [sys.executable, "-c", PROGRAM, str(folder / "settings.json"), "bot"],

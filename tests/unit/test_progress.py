@@ -1,4 +1,4 @@
-"""What `make up` shows of a playbook."""
+"""The playbook progress that `make up` shows."""
 
 from __future__ import annotations
 

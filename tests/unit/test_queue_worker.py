@@ -1,4 +1,4 @@
-"""What the program around a Celery worker adds to it, with Celery's event loop left out."""
+"""The wrapper around a Celery worker, without Celery's event loop."""
 
 from __future__ import annotations
 

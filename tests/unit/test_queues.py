@@ -1,4 +1,4 @@
-"""What `bulkhead queues` and `bulkhead status` say of brokers, queues and workers, with each part down."""
+"""Brokers, queues and workers in `bulkhead queues` and `bulkhead status`, with each part down."""
 
 import io
 import json
@@ -75,7 +75,7 @@ def table(seen: command.View) -> str:
     return output.getvalue()
 
 
-# --- what is stuck ------------------------------------------------------------------------------------------
+# --- stuck queues -------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def table(seen: command.View) -> str:
         (queue("q", consumers=0), "no_consumer", True),
         (queue("q", consumers=0, ready=7), "no_consumer", True),
         (queue("q", online=("mq1",), consumers=0), "no_majority", True),
-        # A broker that tells little says nothing against it.
+        # Missing figures from a broker do not make the queue count as stuck.
         (queue("q", ready=1, consumers=None, backlog_seconds=None, silent_seconds=None), None, False),
     ],
 )
@@ -105,7 +105,7 @@ def test_what_is_stuck(found: rabbitmq.Queue, cause: str | None, outage: bool) -
     assert judged is None or judged.outage == outage
 
 
-# --- all well -----------------------------------------------------------------------------------------------
+# --- healthy ------------------------------------------------------------------------------------------------
 
 
 def test_all_well() -> None:
@@ -124,7 +124,7 @@ def test_a_cluster_without_these_tiers_shows_nothing_of_them() -> None:
     for words in ("BROKERS", "QUEUES", "WORKERS"):
         assert words not in text
     with pytest.raises(RefusedError, match="no brokers"):
-        command.see(plain_inventory(), None)  # type: ignore[arg-type]  # nobody is asked
+        command.see(plain_inventory(), None)  # type: ignore[arg-type]  # unused
 
 
 def test_the_screen_fits_80_columns() -> None:
@@ -225,7 +225,7 @@ def test_a_broker_that_is_cut_off_is_named_and_the_others_are_believed(listens: 
 def test_no_majority_of_brokers_is_an_outage() -> None:
     silent = {name: gone(name) for name in ("mq1", "mq2", "mq3")}
     seen = see(facts(TIERS, **silent))
-    # The workers still take from them: it is this screen that is cut off, or late.
+    # The workers still consume from the brokers, so only this command is cut off or slow.
     assert not finding(seen, "no broker answers this command").outage
     assert seen.exit_code == SOMETHING_WRONG
     words = {unit: "no broker: does not consume" for unit in said() if "queue" in unit}
@@ -472,7 +472,7 @@ def test_a_worker_that_the_brokers_refuse_is_one_cause() -> None:
 def test_a_queue_without_a_description_that_no_worker_takes_from(
     ready: int, consumers: int, found: bool
 ) -> None:
-    """What a Celery application uses that names no queue at all."""
+    """The default queue of a Celery application that names no queue."""
     celery = queue("celery", ready=ready, consumers=consumers)
     seen = see(told(queues=(*all_queues(), celery)))
     assert [one.what for one in seen.findings if "queue celery is stuck" in one.what] == [
@@ -485,7 +485,7 @@ def test_a_queue_without_a_description_that_no_worker_takes_from(
 
 
 def of_brokers_and_workers(found: Facts) -> Facts:
-    """What the command asks."""
+    """The facts that the command collects."""
     asked = {*TIERS["brokers"], *TIERS["workers"]}
     return replace(
         found, answers={}, nodes={name: node for name, node in found.nodes.items() if name in asked}
@@ -511,7 +511,7 @@ def test_the_command_with_all_well() -> None:
 
 
 class Wire:
-    """Keeps what is sent to hosts, and answers nothing that could be read."""
+    """Records the data sent to hosts, and returns nothing that can be parsed."""
 
     def __init__(self) -> None:
         self.sent: dict[str, tuple[str, str]] = {}

@@ -1,4 +1,4 @@
-"""What the module sends to a cluster: what differs and nothing else, and never a password."""
+"""The module sends only the differences to a cluster, and never a password."""
 
 import base64
 import copy
@@ -41,7 +41,7 @@ def differences(live: dict[str, Any], users: Any = USERS) -> tuple[dict[str, Any
 
 @pytest.fixture
 def settled() -> dict[str, Any]:
-    """What a cluster has once the module was there, with what others have made."""
+    """A cluster's state after the module has run, including objects that others created."""
     send, drop, _ = differences({})
     assert drop == []
     live: dict[str, Any] = copy.deepcopy(send)

@@ -1,4 +1,4 @@
-"""What the brokers' answers mean: members, copies, history, whose word counts."""
+"""Interpreting the brokers' responses: members, replicas, history, and which broker's report to use."""
 
 from dataclasses import replace
 from typing import Any
@@ -16,7 +16,7 @@ WELL = {
 }
 NODES = [
     {**WELL, "name": "rabbit@mq1", "mem_used": 125988864, "mem_limit": 536870912},
-    {"name": "rabbit@mq2", "running": False},  # all that is told of one that is away
+    {"name": "rabbit@mq2", "running": False},  # all that is reported of a broker that is down
     {
         "name": "rabbit@mq3",
         "running": True,

@@ -1,4 +1,4 @@
-"""A host that another cluster has, or whose cookie is open, is refused with a reason and a mend."""
+"""A host that is in another cluster, or whose cookie is exposed, is refused with a reason and a fix."""
 
 import importlib.util
 from pathlib import Path

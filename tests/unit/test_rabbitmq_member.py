@@ -1,4 +1,4 @@
-"""A broker's restart: what has to be true before, what is done, and how it ends when something is not."""
+"""A broker's restart: its preconditions, its steps, and the outcome when a check fails."""
 
 import itertools
 import json
@@ -21,11 +21,11 @@ NODES = ["rabbit@mq1", "rabbit@mq2", "rabbit@mq3"]
 
 
 class Host:
-    """Answers the program's commands, and keeps those that change something."""
+    """Responds to the program's commands, and records those that change something."""
 
     def __init__(self) -> None:
         self.running = NODES
-        self.silent = 0  # so many questions get no answer
+        self.silent = 0  # the number of queries that get no response
         self.khepri = "enabled"
         self.open = True  # to clients
         self.refused: set[str] = set()
@@ -241,6 +241,6 @@ def test_it_goes_on_when_nobody_listens_any_more(
 
 
 def test_revive_starts_a_broker_and_puts_it_back(host: Host, member: Any) -> None:
-    host.refused = {CRITICAL}  # it adds a broker, so nothing speaks against it
+    host.refused = {CRITICAL}  # reviving adds a broker, so this check does not apply
     member.start("start", 0)
     assert host.done == [START, REVIVE]

@@ -70,7 +70,7 @@ def test_equal_inputs_give_the_same_id_whatever_their_times_and_places(source: P
     (moved / "run").touch()
     (moved / "package/__pycache__").mkdir()
     (moved / "package/__pycache__/module.cpython-313.pyc").write_bytes(b"bytecode")
-    (moved / "requirements.txt").chmod(0o600)  # who may read a file here says nothing about the nodes
+    (moved / "requirements.txt").chmod(0o600)  # local read permissions do not matter on the nodes
     assert identify(moved) == before
     assert len(before) == 12
 

@@ -1,4 +1,4 @@
-"""A Gunicorn that the release gate does not fit is refused when it starts, with what to do."""
+"""A Gunicorn that is incompatible with the release gate is refused at startup, with a suggested fix."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""What `release` does with long-running commands and timers."""
+"""How `release` handles long-running commands and timers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `release` tells of an instance that could not start, and what it does on a drained node."""
+"""How `release` reports an instance that could not start, and what it does on a drained node."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ SERVICE = {"start_deadline_seconds": 1, "drain_deadline_seconds": 1}
 
 
 class Systemd:
-    """Units that run or do not, and what was asked of them."""
+    """A fake systemd: the state of units, and the commands it received."""
 
     def __init__(self, *running: str) -> None:
         self.running = set(running)
@@ -369,7 +369,7 @@ def test_who_asked_may_be_gone_and_what_was_begun_is_still_ended() -> None:
 
 @pytest.fixture
 def migrating(node: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """It runs as whoever tests; the signals that it ignores are ours again afterwards."""
+    """Runs migrations as the test's user. Afterwards, restores the signals that the program ignores."""
     monkeypatch.setattr(
         application, "as_application", lambda *_: {"env": {"PATH": "/usr/bin:/bin"}, "cwd": tmp_path}
     )
@@ -439,14 +439,14 @@ def test_a_release_that_a_process_was_started_from_is_not_removed(
     for name in ("aaaaaaaaaaaa", "bbbbbbbbbbbb", "cccccccccccc"):
         (node.releases / name).mkdir()
         (node.releases / name / "received.json").write_text(json.dumps({"sha256": "1", "received": 1}))
-    # As git of a session has it, and as hg has it.
+    # The forms that git and hg use in a session.
     hooks = f"{node.releases}/aaaaaaaaaaaa/app/hooks"
     by_environment = subprocess.Popen(["sleep", "60"], env={"GIT_CONFIG_VALUE_1": hooks})
     words = f"{node.releases}/bbbbbbbbbbbb/app/hooks/hg_hooks.py"
     by_words = subprocess.Popen([sys.executable, "-c", "input()", words], stdin=subprocess.PIPE)
     try:
         used = {"aaaaaaaaaaaa", "bbbbbbbbbbbb"}
-        # The kernel tells a program's words a moment after it has begun.
+        # The kernel shows a process's arguments only a moment after it starts.
         found = look_until(
             lambda: remove.in_use(node), lambda found: found == used, seconds=10, poll_seconds=0.01
         )
@@ -460,7 +460,7 @@ def test_a_release_that_a_process_was_started_from_is_not_removed(
 
 
 def archive(directory: Path, commands: str) -> Path:
-    """What these commands make and pack; `$id` is the release's."""
+    """An archive that these commands create. `$id` is the release id."""
     (directory / "made").mkdir()
     packed = f"id={ID}; umask 0; {{ {commands}; }} | zstd --quiet -o ../archive"
     subprocess.run(["bash", "-c", packed], cwd=directory / "made", check=True)
@@ -473,7 +473,7 @@ ID = "0123456789ab"
 
 def test_what_is_unpacked_is_for_all_to_read_and_for_nobody_to_change(tmp_path: Path) -> None:
     packed = archive(tmp_path, "mkdir $id; touch $id/file; chmod 6777 $id/file; tar --create $id")
-    before = os.umask(0o077)  # as a hardened host's root has it
+    before = os.umask(0o077)  # root's umask on a hardened host
     try:
         unpack(packed, ID, tmp_path / "out")
     finally:

@@ -1,4 +1,4 @@
-"""What the role repository_ssh refuses before a node is touched."""
+"""Inputs that the role repository_ssh refuses before it changes a node."""
 
 from __future__ import annotations
 

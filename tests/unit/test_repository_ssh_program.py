@@ -1,6 +1,6 @@
-"""What sshd calls: lines of keys, and sessions with real sockets, processes and streams.
+"""The program that sshd calls: key lines, and sessions with real sockets, processes and streams.
 
-The application's end is a thread here that answers what each test says; all else is what runs on a node.
+A thread stands in for the application and returns each test's responses. The rest is the node's real code.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ Answer = Callable[[dict[str, Any]], dict[str, Any]]
 
 
 class Application:
-    """Answers questions as it is told, and remembers them."""
+    """Returns preset responses and records the requests."""
 
     def __init__(self, path: Path) -> None:
         self.asked: list[dict[str, Any]] = []
@@ -88,7 +88,7 @@ class Node:
     def session(
         self, stdin: bytes = b"", command: str = "the words", **more: str
     ) -> tuple[dict[str, Any], bytes, bytes]:
-        """One session as systemd would start it: how it ended, and what came out of both streams."""
+        """Runs one session as systemd would. Returns its result, standard output and standard error."""
         here, there = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         process = self.process("session", stdin=there)
         there.close()
@@ -193,7 +193,7 @@ def test_a_session_runs_what_the_application_says_on_the_clients_own_streams(nod
     assert (ended, out, error) == ({"exit": 3}, b"through and back", b"a setting\n")
     (question,) = node.application.asked
     assert (question["key"], question["command"]) == (12, "git-upload-pack 'a/b'")
-    # Its own process, and the one that became the program: both were known before the program was.
+    # Its own process and the one that executes the program: both pids were known before the program ran.
     assert len(set(question["processes"])) == 2
 
 
@@ -257,7 +257,7 @@ def test_hooks_of_a_push_are_answered_while_it_runs(node: Node) -> None:
     assert (ended, error) == ({"exit": 0}, b"")
     assert [json.loads(line) for line in out.splitlines()] == [{"ok": True}] * 2
     told = node.application.questions("pushed")
-    # A hook speaks for the push that it was started by, and for no other.
+    # A hook reports only for the push that started it.
     assert [(question["push"], question["event"]) for question in told] == [(7, "prepare"), (7, "done")]
     assert node.application.asked[-1] == {"ask": "ended", "push": 7, "code": 0}
 

@@ -108,7 +108,7 @@ def ledger(tmp_path: Path) -> list[list[dict[str, Any]]]:
 
 @pytest.fixture
 def restore(databases: Databases, here: Inventory, tmp_path: Path) -> Callable[..., list[str]]:
-    """Types the command, and returns what it did."""
+    """Runs the command and returns the steps it took."""
 
     def typed(
         to: str | None = None, *, resume: bool = False, back: bool = False, dry_run: bool = False

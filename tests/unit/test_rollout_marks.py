@@ -1,5 +1,6 @@
-"""Whose drain it is: what an operation that was cut short left, what operators did meanwhile, and load
-balancers that were away at the end."""
+"""Who owns a drain: interrupted operations, operators' changes in the meantime, and load balancers that were
+unreachable at the end.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +37,7 @@ DRAINING = entry("draining", pools=["web", "api"])
 
 
 def by(operation: str, *pools: str) -> list[dict[str, Any]]:
-    """What an operator did since."""
+    """A later action by an operator."""
     return [{**BEGAN, "operation": operation, "host": "app1", "pools": list(pools)}]
 
 
@@ -47,17 +48,17 @@ BOTH = {("app1", "web"), ("app1", "api")}
     ("entries", "later", "own"),
     [
         ([DRAINING], [], BOTH),
-        # It never said that it drains: with or without the lock, an operator did.
+        # The operation recorded no drain, so an operator made it, with or without the lock.
         ([], [], set()),
         ([entry("draining", "app2", pools=["web"])], [], set()),
         ([DRAINING, entry("back")], [], set()),
         ([DRAINING, entry("failed", serves=True)], [], set()),
         ([DRAINING, entry("failed", serves=False)], [], BOTH),
         ([DRAINING], [by("drain", "web", "api")], set()),
-        # Of one pool: the other one is the operation's still.
+        # The operator drained one pool. The other pool's drain still belongs to the operation.
         ([DRAINING], [by("drain", "web")], {("app1", "api")}),
         ([DRAINING], [by("undrain", "web")], {("app1", "api")}),
-        ([DRAINING], [by("drain")], BOTH),  # of its workers
+        ([DRAINING], [by("drain")], BOTH),  # a drain of its workers
         ([DRAINING], [by("undrain", "web", "api"), by("drain", "web", "api")], set()),
     ],
 )
@@ -91,7 +92,7 @@ def cut_short(cluster: Played) -> Operation:
 
 
 def test_a_drain_without_the_lock_in_the_middle_stays() -> None:
-    """etcd was down, so no ledger that others read has it."""
+    """etcd was down, so the drain is not in the shared ledger."""
     cluster = Played(hosts_of(3))
     operation = cut_short(cluster)
     assert cluster.drained == {"app1"}
@@ -137,7 +138,7 @@ def test_a_lost_node_that_was_left_drained_stays_so_and_the_next_one_knows_whose
     operation = cut_short(cluster)
     seen = cluster.balancers
     del cluster.nodes["app1"]
-    cluster.balancers = lambda: {  # type: ignore[method-assign]  # load balancers know it still
+    cluster.balancers = lambda: {  # type: ignore[method-assign]  # load balancers still list it
         name: replace(each, servers=(*each.servers, server("pool_web", "app1", drained=True)))
         for name, each in seen().items()
     }
@@ -149,7 +150,7 @@ def test_a_lost_node_that_was_left_drained_stays_so_and_the_next_one_knows_whose
     assert left.made == {("app1", "web")}
 
 
-# --- load balancers that were away --------------------------------------------------------------------------
+# --- unreachable load balancers -----------------------------------------------------------------------------
 
 
 def test_marks_that_may_be_left_on_a_load_balancer_that_does_not_answer_are_named() -> None:
@@ -164,7 +165,7 @@ def test_marks_that_may_be_left_on_a_load_balancer_that_does_not_answer_are_name
     cluster.switch = switch  # type: ignore[method-assign]  # only here
     operation = Operation(cluster)
     operation.run()
-    # It took the drain of app2 and not its end; of app3 it took neither.
+    # It received the drain of app2 but not the undrain. For app3 it received neither.
     assert operation.rollout.ends() == (
         "\n  lb2 did not answer when app2 came back, and may still have it drained. "
         "When it answers: bulkhead undrain app2"

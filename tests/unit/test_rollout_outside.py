@@ -1,4 +1,4 @@
-"""The proof from outside, with public addresses whose answers are played."""
+"""The check from outside, with fake responses from the public addresses."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from bulkhead.operations.deploy.plan import DEPLOY, make_plan
 
 
 class Public:
-    """Each request is answered by a server that chance has chosen; the clock is the requests' own."""
+    """A random server handles each request. Requests advance the fake clock."""
 
     def __init__(self, hosts: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
         self.hosts = hosts
         self.releases = dict.fromkeys(hosts, NEW)
         self.seconds = 0.0
         self.asked = 0
-        self._dice = random.Random(7)  # noqa: S311 - chance to be repeated, not kept secret
+        self._dice = random.Random(7)  # noqa: S311 - must be reproducible, not secret
         monkeypatch.setattr(outside, "_ask", self.ask)
         monkeypatch.setattr(outside.time, "sleep", self.sleep)
         monkeypatch.setattr(outside.time, "monotonic", lambda: self.seconds)
@@ -44,7 +44,7 @@ class Public:
 def prove(hosts: list[str]) -> list[str]:
     plan = make_plan(DEPLOY, TARGET, nodes(hosts), POOLS, balancers(hosts))
     told: list[str] = []
-    # It names no CA of its own: the certificate is one that everybody trusts.
+    # The inventory names no CA: the certificate is publicly trusted.
     inventory = make_inventory(application=APPLICATION)
     outside.prove(inventory, inventory.checked_application(), plan, told.append)
     return told

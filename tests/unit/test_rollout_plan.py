@@ -1,4 +1,4 @@
-"""The plan of a rollout: batches, how many at once, who is swapped, and what refuses it."""
+"""The plan of a rollout: batches, concurrency, which nodes are swapped in place, and refusals."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -43,7 +43,7 @@ def plan(count: int, up: list[str] | None = None, **options: Any) -> DeployPlan:
         # 10% of 3 is a part of a node: it is rounded up, and no batch is empty.
         (3, "10%,20%,30%,100%", [1, 2]),
         (7, "33%,66%,99%", [3, 2, 2]),
-        # What nobody asked for comes at the end all the same.
+        # The remaining nodes form a last batch.
         (10, "1,50%", [1, 4, 5]),
         (10, "3, 3, 2", [3, 7]),
         (4, "9", [4]),
@@ -105,14 +105,14 @@ def test_workers_come_first_their_scheduler_last_and_a_rollback_goes_the_other_w
     assert [batch.name for batch in made.batches] == ["workers", "canary", "batch 2"]
     assert made.beats == ("worker1",)
     assert made.migrate_on == "worker1"
-    # The migration, four nodes, a scheduler, the proof.
+    # The migration, four nodes, a scheduler, the check from outside.
     assert made.steps == 7
     back = make_plan(ROLLBACK, TARGET, hosts, POOLS, seen)
     assert [batch.name for batch in back.batches] == ["batch 1", "workers"]
 
 
 def test_where_nobody_has_a_release_all_get_it_at_once() -> None:
-    """And one that is added to those that have it waits for no canary either."""
+    """A host added to hosts that already have the release does not wait for a canary either."""
     hosts = nodes(names(8)) | {
         f"worker{number}": node(f"worker{number}", has_pools=False, has_queues=True) for number in range(8)
     }
@@ -124,7 +124,7 @@ def test_where_nobody_has_a_release_all_get_it_at_once() -> None:
     made = make_plan("deploy", TARGET, added, POOLS, balancers(names(7)), batches="1,25%,100%")
     assert [batch.hosts for batch in made.batches if "app8" in batch.hosts] == [("app8",)]
     assert "canary" not in [batch.name for batch in made.batches]
-    # One that serves another release already is a reason for care.
+    # A host that already serves another release requires a careful rollout.
     some = new | {"app1": hosts["app1"], "worker1": hosts["worker1"]}
     made = make_plan("deploy", TARGET, some, POOLS, balancers(["app1"]), batches="1,25%,100%")
     assert [(batch.name, batch.at_once) for batch in made.batches[:2]] == [("workers", 2), ("canary", 1)]
@@ -209,7 +209,7 @@ def test_a_pool_that_is_short_already() -> None:
     said = refused(short, (replace(POOLS[0], min_healthy=2),))
     assert "needs 2 servers (min_healthy), and has 1 now" in said
     assert "Out of service: app2 and app3" in said
-    # What puts it right is not refused; neither is what finds nothing left to lose.
+    # A deploy is allowed if it repairs the pool, or if all servers are already down.
     for found, repairs in ((short, True), (now(balancers=balancers(names(3), down=names(3))), False)):
         require_sound(
             found, TARGET, POOLS, max_failed=0, has_balancers=True, repairs=repairs, marked=frozenset()

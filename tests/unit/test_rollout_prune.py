@@ -1,4 +1,4 @@
-"""What stays on the controller: the releases that somebody may want back, and the latest of the others."""
+"""The controller keeps the releases that a rollback may need, and the latest of the others."""
 
 import json
 import os
@@ -18,7 +18,7 @@ def kept(store: Path) -> list[str]:
 
 
 def add(store: Path, *releases: str) -> None:
-    """Built one after the other."""
+    """Adds releases as if they were built in this order."""
     for at, release in enumerate(releases):
         (store / f"{release}.tar.zst").write_bytes(b"archive")
         note = store / f"{release}.json"

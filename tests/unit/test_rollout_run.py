@@ -1,4 +1,4 @@
-"""A rollout on a played cluster: the order of its steps, failures, the budget, and ends of every kind."""
+"""A rollout on a fake cluster: the order of its steps, failures, the budget, and every outcome."""
 
 from __future__ import annotations
 
@@ -62,11 +62,11 @@ class Told:
 
 
 class Ledger:
-    """What was written; `kill_at` is the number of the entry after which the controller is killed."""
+    """Records entries. `kill_at` is the number of the entry after which the controller is killed."""
 
     def __init__(self, cluster: Played, first: Mapping[str, Any], kill_at: int = 0) -> None:
         self.entries: list[dict[str, Any]] = [{"by": "ann@desk", "at": "today", "event": "began", **first}]
-        self.then: dict[str, Callable[[], None]] = {}  # what happens as soon as it has such an entry
+        self.then: dict[str, Callable[[], None]] = {}  # callbacks to run when such an entry is written
         self._cluster = cluster
         self._kill_at = kill_at
         self._writing = threading.Lock()
@@ -97,7 +97,7 @@ def hosts_of(servers: int = 3, workers: int = 0) -> dict[str, Any]:
 
 
 class Operation:
-    """Planned from what the cluster is now and from what the ledger has, as prepare.py does."""
+    """An operation planned from the cluster's current state and the ledger, as prepare.py does."""
 
     def __init__(
         self,
@@ -150,7 +150,7 @@ class Operation:
 
 
 class Log:
-    """Has these requests, as if they had ended just before the first look at it."""
+    """Returns these requests as if they had ended just before the first read."""
 
     def __init__(self, requests: Sequence[Request]) -> None:
         self._requests = list(requests)
@@ -161,13 +161,13 @@ class Log:
 
 
 def all_well(cluster: Played, release: str) -> None:
-    """All nodes are on one release, whole, and none is drained."""
+    """Checks that all nodes run one release completely, and that none is drained."""
     assert cluster.releases() == {release}
     assert cluster.drained == set()
     assert all(found.whole for found in cluster.nodes.values())
 
 
-# --- as it should go ----------------------------------------------------------------------------------------
+# --- success ------------------------------------------------------------------------------------------------
 
 
 def test_every_node_is_drained_waited_for_switched_and_put_back() -> None:
@@ -295,7 +295,7 @@ def test_a_failure_puts_every_node_back(failing: tuple[str, str]) -> None:
     assert "Applying jobs.0002... OK" in told
     assert "These migrations were not" in told
     assert cluster.least >= 2
-    # It ended as it should: nothing is open.
+    # It ended cleanly: nothing is open.
     assert not resume.left_by(operation.operations).open  # type: ignore[union-attr]  # it is there
 
 
@@ -355,7 +355,7 @@ def test_hold_leaves_what_is_switched_and_nobody_drained(failing: tuple[str, str
     assert cluster.nodes[failing[1]].current == OLD
     before = int(failing[1][-1]) - 1
     assert sum(found.current == NEW for found in cluster.nodes.values()) == before
-    # When it is mended, it goes on from there.
+    # After the fix, it continues from there.
     Operation(cluster, operation.operations).run()
     all_well(cluster, NEW)
 
@@ -493,7 +493,7 @@ def test_a_canary_whose_failures_users_were_spared_goes_back_as_well() -> None:
 def test_what_a_server_lost_that_went_back_before_any_verdict_is_counted() -> None:
     cluster = Played(hosts_of(3))
     cluster.wrong = {("app1", NEW)}
-    # No answer in every pool, so that probes are asked: what users got meanwhile counts all the same.
+    # Not every pool has responses, so probes run. Users' requests in the meantime still count.
     log = [replace(each, status=-1, lost=True) for each in requests("app1", 3)]
     with pytest.raises(RolledBackError, match="Users' requests to switched servers: 3, failed: 3"):
         Operation(cluster, settings=BAKED, requests=log).run()
@@ -541,7 +541,7 @@ def test_traffic_that_is_well_is_good() -> None:
     assert "probe app1" not in cluster.asked
 
 
-# --- cut short ----------------------------------------------------------------------------------------------
+# --- interruptions ------------------------------------------------------------------------------------------
 
 
 def entries_of_a_whole_run() -> int:
@@ -557,7 +557,7 @@ def test_killed_after_any_entry_of_the_ledger(kill_at: int, then: str) -> None:
     operation = Operation(cluster, kill_at=kill_at)
     with pytest.raises(Killed):
         operation.run()
-    assert len(cluster.serving()) >= 2  # the cluster serves on
+    assert len(cluster.serving()) >= 2  # the cluster keeps serving
     left = resume.left_by(operation.operations)
     assert left is not None
     assert left.open
@@ -658,7 +658,7 @@ def test_a_deploy_that_was_going_back_is_not_resumed() -> None:
 
 
 def test_a_deploy_with_nothing_to_do_is_not_what_a_rollback_undoes() -> None:
-    """B failed and went back to A, which a schedule then deployed in vain: B is not what was there before."""
+    """B failed and rolled back to A. A scheduled deploy of A then did nothing. B is no rollback target."""
     cluster = Played(hosts_of(2))
     cluster.fails["switch", "app2"] = "no space left"
     operation = Operation(cluster)
@@ -683,7 +683,7 @@ def test_a_rollback_after_a_deploy_that_went_back_by_itself_is_of_the_one_before
     all_well(cluster, NEW)
     Operation(cluster, operation.operations, ROLLBACK).run()
     all_well(cluster, OLD)
-    # Once more, a deploy that went back is between: it was a rollback still.
+    # Again, with a rolled-back deploy in between: the last change is still a rollback.
     cluster.fails["switch", "app2"] = "no space left"
     with pytest.raises(RolledBackError):
         Operation(cluster, operation.operations, target=FIX).run()
@@ -695,7 +695,7 @@ FIX = Target("c" * 12, "c")
 
 
 def held() -> tuple[Played, Operation]:
-    """Two of four nodes have a bad release; a fix of it is on all of them."""
+    """Two of four nodes run a bad release. All of them have received its fix."""
     cluster = Played(nodes(["app1", "app2", "app3", "app4"], sha256={OLD: "o", NEW: "n", FIX.id: "c"}))
     cluster.fails["switch", "app3"] = "no space left"
     operation = Operation(cluster, settings=replace(SETTINGS, on_failure="hold"))
@@ -732,12 +732,12 @@ def test_what_was_before_a_deploy_is_inherited_until_one_comes_to_its_end() -> N
     left = resume.left_by(operation.operations)
     assert resume.inherited(left, DEPLOY, NEW) == dict.fromkeys(cluster.nodes, OLD)
     assert resume.inherited(left, DEPLOY, FIX.id) == dict.fromkeys(cluster.nodes, OLD)
-    assert resume.inherited(left, DEPLOY, OLD) == {}  # no release is a way back from itself
+    assert resume.inherited(left, DEPLOY, OLD) == {}  # a release is not its own rollback target
     assert resume.inherited(left, ROLLBACK, OLD) is None
 
 
 def test_a_release_that_lacks_only_failed_nodes_is_one_to_go_back_to() -> None:
-    """A host that is down for weeks must not make each deploy's way back longer."""
+    """A host that is down for weeks must not make each deploy roll back further."""
     cluster = Played(hosts_of(3))
     cluster.fails["switch", "app3"] = "no space left"
     operation = Operation(cluster, settings=replace(SETTINGS, max_failed=1))
@@ -814,7 +814,7 @@ def test_a_load_balancer_that_was_away_gives_its_marks_up_at_the_end(monkeypatch
     assert cluster.asked[-1] == "ready app2 web"
 
 
-# --- what was there before ----------------------------------------------------------------------------------
+# --- the previous release -----------------------------------------------------------------------------------
 
 
 def test_a_rollback_of_a_rollback_wants_a_release() -> None:
@@ -841,7 +841,7 @@ def test_what_any_node_may_want_back_is_not_pruned() -> None:
     assert spared(plan) == sorted([NEW, OLD, "a" * 12, "b" * 12, "c" * 12])
 
 
-# --- what hosts say -----------------------------------------------------------------------------------------
+# --- reports from hosts -------------------------------------------------------------------------------------
 
 BUSY = (
     "0 0 [::ffff:192.0.2.1]:8001 [::ffff:192.0.2.9]:4000\n\t bbr rto:204 lastsnd:4 lastrcv:9000 lastack:4\n"

@@ -1,4 +1,4 @@
-"""What users were spared, from counters that a load balancer begins anew."""
+"""Retried requests, computed from counters that a load balancer may reset."""
 
 from rollout_fakes import POOLS, balancers
 
@@ -10,6 +10,6 @@ def test_each_load_balancer_counts_from_its_own_beginning() -> None:
         told = {lb: balancers(["app1"], lbs=[lb], asked_again={"app1": n}) for lb, n in asked_again.items()}
         return {key: n for each in told.values() for key, n in count_retries(each, POOLS).items()}
 
-    # lb1 went on, lb2 was reloaded, lb3 did not answer the first time, lb4 not the last.
+    # lb1 kept counting, lb2 was reloaded, lb3 missed the first reading and lb4 the last.
     found = retries_between(counted(lb1=100, lb2=100, lb4=7), counted(lb1=103, lb2=2, lb3=50))
     assert found == {("web", "app1"): 3 + 2}

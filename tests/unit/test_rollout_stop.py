@@ -1,4 +1,4 @@
-"""What ends an operation from outside, and when it does not."""
+"""The signals that stop an operation, and when they are ignored."""
 
 import os
 import signal
@@ -27,7 +27,7 @@ def test_each_signal_is_a_wish_and_not_an_end(number: signal.Signals) -> None:
         assert stopping.is_set()
     word = SIGNALS[number]
     assert sorted(line.partition("completing")[0] for line in told) == [f"{word}: ", f"{word}: still "]
-    os.kill(os.getpid(), number)  # while the lock is given back: nobody is interrupted in it
+    os.kill(os.getpid(), number)  # releasing the lock must not be interrupted
 
 
 def test_who_was_not_stopped_is_as_before() -> None:
@@ -38,7 +38,7 @@ def test_who_was_not_stopped_is_as_before() -> None:
 
 
 def test_one_that_is_ignored_stays_so() -> None:
-    """As nohup has it."""
+    """As under nohup."""
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     with stoppable(print) as stopping:
         os.kill(os.getpid(), signal.SIGHUP)
@@ -46,7 +46,7 @@ def test_one_that_is_ignored_stays_so() -> None:
 
 
 def test_it_tells_from_a_thread_of_its_own() -> None:
-    """The signal comes while the main thread prints, and a print in a print is an error in Python."""
+    """The signal arrives while the main thread prints, and a reentrant print is an error in Python."""
     who: list[threading.Thread] = []
     with stoppable(lambda _line: who.append(threading.current_thread())):
         os.kill(os.getpid(), signal.SIGINT)

@@ -1,4 +1,4 @@
-"""What is told of the traffic while a rollout runs."""
+"""Traffic reports during a rollout."""
 
 import threading
 import time
@@ -12,7 +12,7 @@ from bulkhead.operations.deploy.watch import TrafficWatch
 
 
 class Log:
-    """Each look at it finds one answer and one error of just now."""
+    """Each read returns one new response and one new error."""
 
     def read(self) -> list[Request]:
         return [

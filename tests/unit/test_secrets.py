@@ -1,4 +1,4 @@
-"""Secrets: all that are needed, made once, kept, the owner's only, and never in clear beside a vault."""
+"""Secrets are complete, generated once, kept, owner-only, and never in plain text beside a vault."""
 
 import json
 import stat

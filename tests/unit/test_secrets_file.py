@@ -1,4 +1,4 @@
-"""A file of secrets as operators keep it: whatever its form, what is missing is added and the rest stays."""
+"""An operator's secrets file in any format: missing secrets are added, and the rest is unchanged."""
 
 import difflib
 import subprocess

@@ -18,7 +18,7 @@ def cache(tmp_path, monkeypatch):
 
 
 def read(source, **parts):
-    """What a release of the source would be made of."""
+    """The inputs of a release of this source."""
     application, problems = parse({"name": "shop", "source": str(source), "wsgi": "shop:app", **parts})
     assert application, problems
     return inputs.read(application)
@@ -141,7 +141,7 @@ def test_a_repository_that_does_not_exist(tmp_path):
 
 
 class Private(http.server.BaseHTTPRequestHandler):
-    """Asks for a password, and takes none."""
+    """Asks for a password and rejects every one."""
 
     def do_GET(self):
         self.send_response(401)
@@ -157,7 +157,7 @@ def test_a_url_that_asks_for_a_password(monkeypatch):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv(
         "GIT_CONFIG_GLOBAL", "/dev/null"
-    )  # without the credential helper of who runs the tests
+    )  # without the credential helper of the user running the tests
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Private) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         place = f"127.0.0.1:{server.server_port}/shop.git"

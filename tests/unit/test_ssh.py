@@ -1,4 +1,4 @@
-"""How operations reach hosts: settings as Ansible's, host keys enforced, every failure one typed error."""
+"""How operations reach hosts: Ansible's settings, enforced host keys, one typed error for every failure."""
 
 import socket
 import threading
@@ -112,7 +112,7 @@ def test_what_a_person_types(tmp_path: Path) -> None:
 
 
 class Server(paramiko.ServerInterface):
-    """An SSH server that lets anybody in, if they come that far."""
+    """An SSH server that accepts every client that reaches authentication."""
 
     def __init__(self) -> None:
         self.logins = 0
@@ -126,7 +126,7 @@ class Server(paramiko.ServerInterface):
 
 
 class Listening:
-    """A server on a port of its own that shows a given key to one client."""
+    """A server on a separate port that presents a given key to one client."""
 
     def __init__(self, key: paramiko.PKey, server: Server | None = None) -> None:
         self.server = server or Server()
@@ -222,7 +222,7 @@ def test_records_are_read_as_openssh_reads_them(tmp_path: Path, keys: tuple[Any,
 
 
 class Dying(Server):
-    """It is gone as soon as it was told to run something."""
+    """Disconnects as soon as it receives a command."""
 
     def check_channel_request(self, _kind: str, _number: int) -> int:
         return int(paramiko.OPEN_SUCCEEDED)
@@ -260,7 +260,7 @@ def test_many_connections_at_once_do_not_disturb_each_other(tmp_path: Path) -> N
 
 
 def test_a_host_that_accepts_and_says_nothing_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    """So is a frozen host: its kernel still accepts."""
+    """A frozen host behaves like this: its kernel still accepts connections."""
     monkeypatch.setattr(ssh, "HANDSHAKE_TIMEOUT_SECONDS", 0.5)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         began = time.monotonic()

@@ -49,10 +49,10 @@ def key(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def start(tmp_path: Path, key: Path) -> Iterator[Start]:
-    """Starts an sshd with a host key of its own and more lines of sshd_config."""
+    """Starts an sshd with its own host key and extra lines of sshd_config."""
     running: list[subprocess.Popen[bytes]] = []
     if os.getuid() == 0:
-        Path("/run/sshd").mkdir(exist_ok=True)  # sshd wants it, and a boot makes it
+        Path("/run/sshd").mkdir(exist_ok=True)  # sshd needs it; normally created at boot
 
     def run(*settings: str) -> Server:
         with socket.create_server(("127.0.0.1", 0)) as free:
@@ -88,7 +88,7 @@ def client(tmp_path: Path, key: Path, monkeypatch: pytest.MonkeyPatch) -> Callab
 
     def write(config: str, known_hosts: str, identity: Path = key, **variables: object) -> Host:
         (tmp_path / "known_hosts").write_text(known_hosts)
-        # ssh is asked once for the settings of a file.
+        # ssh is queried only once for each file's settings.
         file = tmp_path / f"config{len(list(tmp_path.iterdir()))}"
         file.write_text(
             f"{config}\nMatch all\n  IdentityFile {identity}\n  UserKnownHostsFile {tmp_path}/known_hosts\n"
@@ -149,7 +149,7 @@ def test_a_jump_host_without_its_key_on_record_is_refused(
 
 
 def test_many_hosts_at_once_do_not_flood_their_jump_host(start: Start, client: Callable[..., Host]) -> None:
-    """It refuses every connection beyond ten that have not logged in, as Debian's does some."""
+    """It refuses all unauthenticated connections beyond ten. Debian's default refuses some of them."""
     target, jump = start("MaxStartups 100"), start("MaxStartups 10:100:10")
     config = entry("jump", jump) + entry("target", target, "ProxyJump jump")
     host = client(config, jump.record + target.record)

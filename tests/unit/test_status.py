@@ -1,4 +1,4 @@
-"""`bulkhead status`: what it finds and says, with every part down in turn."""
+"""The findings and output of `bulkhead status`, with every part down in turn."""
 
 import io
 import json
@@ -54,7 +54,7 @@ def finding(seen: View, words: str) -> Finding:
 
 
 def changed(node: str, **changes: Any) -> Facts:
-    """All well but for one node."""
+    """A healthy cluster with one node changed."""
     well = facts()
     return facts(**{node: replace(well.nodes[node], **changes)})
 
@@ -166,7 +166,7 @@ def test_a_stopped_haproxy() -> None:
     services = {"haproxy.service": "inactive", "keepalived.service": "active"}
     seen = see(changed("lb1", alive=False, haproxy=None, services=services, addresses=frozenset()))
     assert "sudo systemctl start haproxy.service" in finding(seen, "lb1: haproxy.service is inactive").mend
-    # It is not fit to have them: failback is not what to type.
+    # It is not fit to own them, so failback must not be suggested.
     assert all("failback" not in one.mend for one in seen.findings)
 
 
@@ -567,7 +567,7 @@ def test_a_service_that_waits_for_a_majority_is_not_started_by_hand() -> None:
 
 
 def test_a_late_answer_is_no_fault() -> None:
-    """A host that is busy may miss every part: that is one line, and no advice to repair anything."""
+    """A busy host may time out on every part. That gives one line, and no advice to repair anything."""
     late = dict.fromkeys(("release", "units"), 2.5)
     words = dict.fromkeys(late, "no answer within 2.5 s")
     seen = see(changed("app1", release=None, failed_units=None, unknown=words, late=late))
@@ -608,7 +608,7 @@ def test_a_host_that_is_late_as_a_whole_is_no_fault_either() -> None:
 
 
 def test_when_all_hosts_are_late_nothing_is_said_to_be_down() -> None:
-    """This machine is busy: that none of them was heard says nothing about the cluster."""
+    """This machine is busy, so the missing responses say nothing about the cluster."""
     names = [name for members in TIERS.values() for name in members]
     nodes = {name: Node(host=name, unreachable="late", late={"host": 10.0}) for name in names}
     seen = view(tiers(), facts(TIERS, **nodes))

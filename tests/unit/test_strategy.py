@@ -34,7 +34,7 @@ exec {sys.executable} "$@"
 def play(
     directory: Path, variables: str = "", refusal: str = "", then: str = "debug: {var: said.stdout}"
 ) -> tuple[str, list[str]]:
-    """What ansible-playbook said, and which of the programs were called."""
+    """Returns the output of ansible-playbook, and the programs that were called."""
     for name, text in PROGRAMS.items():
         (directory / name).write_text(text)
         (directory / name).chmod(0o755)
@@ -101,8 +101,10 @@ def module(directory: Path, name: str, text: str) -> None:
 
 
 def test_what_a_slow_command_says_at_its_end_is_heard(tmp_path: Path) -> None:
-    """It ends while the module, which has just waited in vain for a second, waits for a processor: here until
-    the command has ended, which it does when it is waited for, and not before."""
+    """The command exits while the module waits for the CPU, just after its one-second wait has timed out.
+
+    To force this order, the command exits only once the module waits for it.
+    """
     waited_for = tmp_path / "waited-for"
     command = f"until test -e {waited_for}; do sleep 0.01; done; printf heard"
     module(
@@ -145,8 +147,9 @@ def test_a_module_that_asks_for_facts_gets_them(tmp_path: Path) -> None:
 
 
 def on_two_hosts(directory: Path, tasks: str) -> str:
-    """What ansible-playbook said. The variable `greeting` uses `name`, and the filter `pid` gives the process
-    that renders it."""
+    """Returns the output of ansible-playbook. The variable `greeting` uses `name`, and the filter `pid` gives
+    the process that renders it.
+    """
     (directory / "filter_plugins").mkdir()
     (directory / "filter_plugins" / "process.py").write_text(
         "import os\n"

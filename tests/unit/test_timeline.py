@@ -21,7 +21,7 @@ def drawn(
 
 
 def bars(picture: ElementTree.Element) -> list[str]:
-    """What the bars of the lanes tell, by node and time."""
+    """The descriptions of the lanes' bars, by node and time."""
     return [str(title.text) for bar in picture.iter(f"{SVG}rect") for title in bar.findall(f"{SVG}title")]
 
 

@@ -1,4 +1,4 @@
-"""Commands on a timetable: one host of all runs each, and what is known of it afterwards."""
+"""Commands on a timetable: exactly one host runs each, and records the result."""
 
 from __future__ import annotations
 

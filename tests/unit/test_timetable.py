@@ -1,4 +1,4 @@
-"""Due times of timers, compared with what systemd makes of the same timetable."""
+"""Due times of timers, compared with systemd's for the same timetable."""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""What the load balancers' log says of requests: the program on the node with a journal played by a script,
-the readings of several load balancers, and seconds."""
+"""Requests in the load balancers' logs: the node's program with a fake journal, readings from several load
+balancers, and counts per second.
+"""
 
 import json
 import time
@@ -17,7 +18,7 @@ from bulkhead.config.inventory import Host
 from bulkhead.errors import Error, HostError, UnreachableError
 from bulkhead.node.probes import haproxy_log
 
-# As HAProxy writes it (docs/haproxy-log.md), but for fields that nobody reads here.
+# As HAProxy writes it (docs/haproxy-log.md), without the fields that are unused here.
 REQUEST = {
     "event": "request",
     "backend": "pool_web",
@@ -51,7 +52,7 @@ Journal = Callable[..., Path]
 
 @pytest.fixture
 def journal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Journal:
-    """A journalctl that prints these entries, notes how it was called, and then ends as it is told."""
+    """A journalctl that prints these entries, records its arguments, and exits as the test specifies."""
 
     def make(*entries: str, ending: str = "exit 0") -> Path:
         (tmp_path / "entries").write_text("".join(f"{line}\n" for line in entries))
@@ -178,7 +179,7 @@ def balancers() -> Balancers:
 
 @pytest.fixture
 def traffic(balancers: Balancers) -> Traffic:
-    made = Traffic(make_inventory(), balancers)  # type: ignore[arg-type]  # plays Connections
+    made = Traffic(make_inventory(), balancers)  # type: ignore[arg-type]  # fake Connections
     made.start()
     return made
 
@@ -216,7 +217,7 @@ def test_one_that_was_silent_at_the_start_is_read_from_that_time_on(
     balancers: Balancers, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     balancers.answers["lb1"] = UnreachableError("lb1", "no answer in time")
-    traffic = Traffic(make_inventory(), balancers)  # type: ignore[arg-type]  # plays Connections
+    traffic = Traffic(make_inventory(), balancers)  # type: ignore[arg-type]  # fake Connections
     traffic.start()
     assert traffic.silent == ("lb1",)
     monkeypatch.setattr(subject, "unix_now", lambda: HERE + 7)
@@ -233,9 +234,9 @@ def test_whatever_time_a_load_balancer_has_requests_come_with_this_machines(
 ) -> None:
     there = HERE + 60 * minutes
     balancers.tell("lb1", "a1", clock=there)
-    traffic = Traffic(make_inventory(), balancers)  # type: ignore[arg-type]  # plays Connections
+    traffic = Traffic(make_inventory(), balancers)  # type: ignore[arg-type]  # fake Connections
     traffic.start()
-    # lb2's answer took ten seconds to come: what was known before is better.
+    # lb2's response took ten seconds, so the earlier estimate is more accurate.
     times = iter([HERE + 1, HERE + 1, HERE + 1, HERE + 11])
     monkeypatch.setattr(subject, "unix_now", lambda: next(times))
     balancers.tell("lb1", "a2", there + 0.5, clock=there + 1)

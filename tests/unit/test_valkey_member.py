@@ -1,4 +1,4 @@
-"""Which member of the cache leads, through restarts, freezes and cuts, with real leases and model hosts."""
+"""Which cache member leads through restarts, freezes and partitions, with real leases and fake hosts."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ BOUNDS = Bounds(error_share=0.02, latency_factor=3.0, least_requests=50)
 
 
 def requests(count: int, errors: int = 0, ms: float = 40.0, server: str = "app1") -> list[Request]:
-    """So many in ten seconds, the errors spread over all of them."""
+    """This many requests in ten seconds, with the errors spread over them."""
     failing = {round(number * count / errors) for number in range(errors)} if errors else set()
     return [
         Request(
@@ -73,7 +73,7 @@ def test_failures_that_users_were_spared_count_as_errors_do() -> None:
     verdict = judge(requests(200), REST, BOUNDS, spared=(20, 0))
     assert verdict.kind == "worse"
     assert "20 errors of 220 requests (9.1%), 20 of them answered by another server" in verdict.words
-    # Whatever it is, the other servers have it as well.
+    # The other servers have the same problem.
     assert judge(requests(200), REST, BOUNDS, spared=(20, 50)).kind == "inconclusive"
 
 
@@ -124,7 +124,7 @@ def test_with_nothing_to_compare_with_errors_decide_and_that_is_told() -> None:
 
 def test_a_sound_release_is_hardly_ever_called_worse_by_chance() -> None:
     """Both fail in one of a hundred requests, which is within the bound."""
-    dice = random.Random(5)  # noqa: S311 - chance to be repeated, not kept secret
+    dice = random.Random(5)  # noqa: S311 - must be reproducible, not secret
 
     def throw(count: int) -> list[Request]:
         return [

@@ -29,7 +29,7 @@ PEOPLE = {
 
 
 def has_restic() -> bool:
-    """Debian 12 has one that cannot restore a part of a backup."""
+    """Debian 12's restic cannot restore part of a backup."""
     if shutil.which("restic") is None:
         return False
     printed = subprocess.run(["restic", "version"], capture_output=True, text=True, check=True).stdout
@@ -119,7 +119,7 @@ def test_references_of_before_make_a_later_copy_whole(
     before = repository.heads(repository.directory)
     (read,) = references.find(volume)
     repository.push()
-    # What a copy may have of a push during it: a branch without its objects, and a part of a manifest.
+    # A copy made during a push may have a branch without its objects, and a partial manifest.
     copy = tmp_path / "copy"
     shutil.copytree(volume, copy)
     for newer in (copy / repository.path / "refs/heads").glob("2"):

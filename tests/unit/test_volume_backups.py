@@ -1,4 +1,4 @@
-"""Backups of volumes as operators see them: who makes them, what a restore takes, and what is a finding."""
+"""Volume backups as operators see them: which host makes them, what a restore uses, and the findings."""
 
 import time
 from collections.abc import Mapping
@@ -80,7 +80,7 @@ def test_a_bucket(bucket: Mapping[str, Any], location: str, options: int) -> Non
 
 
 def volume(drill: Mapping[str, Any] | None = None, **changes: Any) -> dict[str, Any]:
-    """What the host's program writes."""
+    """The state that the host's program writes."""
     now = time.time()
     store = {"tried": now, "last": now - 3600, "bytes": 4 * 10**9, "error": "", **changes}
     return {"stores": {"builder1": store}, "running": None, "proven": drill, "failed": None}

@@ -1,4 +1,4 @@
-"""`bulkhead volumes`, `repos.move`, `volumes.evacuate` and `volumes.confirm`, on a cluster of names only."""
+"""`bulkhead volumes`, `repos.move`, `volumes.evacuate` and `volumes.confirm`, on a fake cluster."""
 
 import contextlib
 import json
@@ -304,8 +304,8 @@ def test_each_client_is_told_of_each_volume() -> None:
     [
         (1000, 500, "50%", []),
         (1000, 950, "95%", ["a has used 95% of its inodes: new repositories go elsewhere"]),
-        (0, 0, "", []),  # a file system without a fixed number of them
-        (None, None, "", []),  # an application that does not say
+        (0, 0, "", []),  # a file system without a fixed number of inodes
+        (None, None, "", []),  # an application that does not report them
     ],
 )
 def test_a_volume_without_inodes_is_full(

@@ -1,4 +1,4 @@
-"""A wait ends at the first good look, or with what the look at the deadline saw."""
+"""A wait ends at the first successful poll, or with the result of the poll at the deadline."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bulkhead.errors import FailedError, LostError, OvertakenError, UnreachableE
 
 
 class Clock:
-    """Time passes only in pauses, and in looks that take some."""
+    """Time advances only during pauses and slow polls."""
 
     def __init__(self) -> None:
         self.now = 100.0
@@ -36,7 +36,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
 
 
 def looks(*seen: object) -> Callable[[], object]:
-    """One after the other; a look more than these is an error."""
+    """Returns these results in order. A further poll is an error."""
     each: Iterator[object] = iter(seen)
     return lambda: next(each)
 
@@ -88,7 +88,7 @@ def test_what_a_look_raises_ends_the_wait(clock: Clock) -> None:
 
 
 def tries(*outcomes: object) -> Callable[[], object]:
-    """One after the other; an Error among them is raised."""
+    """Returns these results in order, and raises any that is an Error."""
     each = iter(outcomes)
 
     def one() -> object:

@@ -49,7 +49,7 @@ class Cluster:
         self.told: rabbitmq.BrokerCluster | None = broker_cluster()
         self.done: list[str] = []
         self.failing: BaseException | None = None
-        self.deaf = False  # workers do as they are told, and say otherwise
+        self.deaf = False  # workers accept commands, but their reports do not show it
 
     def look(self) -> tuple[Mapping[str, Node], rabbitmq.BrokerCluster | None]:
         return self.nodes, self.told
@@ -87,7 +87,7 @@ def inventory(tmp_path: Path) -> Inventory:
     return tiers(release_store=str(tmp_path))
 
 
-# --- who serves what ----------------------------------------------------------------------------------------
+# --- which host serves which queue --------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -96,7 +96,7 @@ def inventory(tmp_path: Path) -> Inventory:
         (worker_release(), {"default", "mail", SCHEDULER}),
         (drained_release(), set()),
         (worker_release(current=None), set()),
-        # Another release than the current one is on its way out.
+        # A release other than the current one is shutting down.
         (worker_release(current="ba9876543210"), set()),
         (
             worker_release(
@@ -133,7 +133,7 @@ def test_one_queue_that_the_other_has_not_makes_a_host_the_last() -> None:
 
 def test_deadlines_bound_how_long_it_waits() -> None:
     assert TIER.drain_timeout_seconds == 80 + 120
-    # Each queue ends its tasks and starts, one after the other, and the scheduler.
+    # Each queue in turn finishes its tasks and restarts; the scheduler restarts too.
     assert TIER.restart_timeout_seconds == 80 + 30 + 3 * 120 + 120
 
 
