@@ -1,5 +1,6 @@
-"""Work on repositories that is cut off in its middle, wherever the volumes are: a push whose server dies, an
-evacuation whose controller is killed."""
+"""Interrupted work on repositories, for any kind of volume: a push whose server dies, and an evacuation whose
+controller is killed.
+"""
 
 import copy
 import json
@@ -26,13 +27,13 @@ Fab = Callable[..., subprocess.CompletedProcess[str]]
 
 
 def all_go_on(trees: Sequence[Tree]) -> float:
-    """Each has a push that began after now; seconds until the last has."""
+    """Waits until each tree completes a new push, and returns the seconds that the last one took."""
     with ThreadPoolExecutor(len(trees)) as threads:
         return max(threads.map(Tree.goes_on, trees))
 
 
 def on_volumes(forge: Forge, command: str) -> str:
-    """What the application sees on a host that has the volumes and serves nobody."""
+    """Runs a command as the application on a host that has the volumes but serves no users."""
     script = f"cd /srv/volumes && {AS_THE_APPLICATION} sh -c {shlex.quote(command)}"
     return forge.on(forge.inventory.hosts("workers")[-1], script, check=False).stdout
 
@@ -43,7 +44,7 @@ def on_volumes(forge: Forge, command: str) -> str:
 def require_push_survives_its_server(
     forge: Forge, person: Person, kind: str, kill: Callable[[str], None], start: Callable[[str], None]
 ) -> None:
-    """The server dies in mid-push: the repository is intact, and takes the next one when it is back."""
+    """The server dies in mid-push. The repository is intact, and accepts a push when the server is back."""
     tree = Tree(forge, person, kind)
     tree.commit()
     assert tree.push()
@@ -64,13 +65,13 @@ def require_push_survives_its_server(
         assert push.returncode != 0
     finally:
         start(holder)
-        forge.connections.close()  # to the one that died
+        forge.connections.close()  # the connection to the dead server is stale
     wait_until(
         lambda: "signed in" in forge.ssh(person.key, "", at=server.node_address).stderr,
         PATIENCE_SECONDS,
         f"{holder} serves again",
     )
-    # Its next push proves that the boot before is over, and with it whoever held the locks.
+    # Its next push proves that the previous boot has ended, and so have the processes that held the locks.
     took = wait_until(
         lambda: tree.push(at=server.node_address), PATIENCE_SECONDS, "the repository takes a push"
     )
@@ -84,10 +85,11 @@ def require_push_survives_its_server(
 
 @contextmanager
 def read_only(forge: Forge, volume: str, scenario: str) -> Iterator[None]:
-    """As an operator has it: in the inventory, and then on the hosts."""
+    """Makes a volume read-only as an operator does: in the inventory, and then on the hosts."""
 
     def converge_clients() -> None:
-        # What tells them of a volume's state; each role on both tiers would take as long as the evacuation.
+        # Only the tasks that set a volume's state: all roles on both tiers would take as long as the
+        # evacuation.
         done = converge(scenario, "--limit", "app_servers:workers", "--tags", "nfs_client,release")
         assert done.returncode == 0, done.stdout[-4000:]
 
@@ -112,8 +114,10 @@ def require_evacuation_survives_its_controller(
     scenario: str,
     free_lock: Callable[[], None],
 ) -> None:
-    """It is killed as soon as repositories are on their way, and typed again. Half of them are pushed to all
-    the while. None is lost, and none is written to in two places."""
+    """Kills the evacuation as soon as repositories are moving, and runs it again.
+
+    Half of them receive pushes throughout. None is lost, and none is written to in two places.
+    """
     for tree in trees:
         tree.commit(files=5, size=100_000)
         assert tree.push()
@@ -142,7 +146,7 @@ def require_evacuation_survives_its_controller(
         assert first.returncode == -signal.SIGKILL, "it had ended by itself"
         print(f"killed with {count(here)} of {total} repositories left")
         free_lock()
-        # Until the hosts have ended what was begun, the next one is refused.
+        # The next evacuation is refused until the hosts have finished the work already started.
         again = look_until(
             lambda: fab(*evacuate),
             lambda done: done.returncode == 0,
@@ -154,7 +158,7 @@ def require_evacuation_survives_its_controller(
         old = old_copies()
         assert old, "they are kept until somebody confirms the moves"
         all_go_on(pushed)
-        # Nobody writes to what was left behind.
+        # Nothing writes to the old copies.
         assert old_copies() == old
     assert count("repositories_repository") == everywhere
     twice = count(

@@ -1,10 +1,10 @@
 """AWS on this machine: moto's server on loopback, behind a layer that is as strict as AWS where moto is not.
 
-    python -m tests.aws_emulator         prints what to export, and serves until Ctrl-C
+    python -m tests.aws_emulator      prints the variables to export, and serves until Ctrl-C
 
-Strict: a client token makes nothing twice, and neither does a dry run; what was just made is unknown for a
-moment; a disk stays in its zone and in one host; a group that others name cannot be removed. Hosts "boot":
-they publish a host key, as bulkhead/node/aws_first_boot.py does. All their public addresses are loopback's.
+A repeated client token creates nothing, and neither does a dry run. A new resource is briefly unknown. A disk
+stays in its zone and attaches to one host. A group that others refer to cannot be removed. Hosts "boot": they
+publish a host key, as bulkhead/node/aws_first_boot.py does. All their public addresses are on loopback.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ def images() -> None:
 
 
 class Emulator:
-    """`calls` counts the calls by IAM's names. Tests set what AWS refuses, throttles or does not know yet."""
+    """`calls` counts the calls by IAM name. Tests configure refusals, throttling and eventual consistency."""
 
     def __init__(self, port: int = 0) -> None:
         images()
@@ -88,7 +88,7 @@ class Emulator:
         from werkzeug.serving import make_server
 
         assert DEFAULT_ACCOUNT_ID == ACCOUNT
-        # moto takes AWS's own addresses, where strangers would answer. These are all this machine.
+        # moto picks real AWS addresses, which belong to strangers. Use loopback addresses instead.
         elastic_network_interfaces.random_public_ip = _loopback
         self._moto = DomainDispatcherApplication(create_backend_app)
         self._server = make_server(
@@ -96,14 +96,14 @@ class Emulator:
         )
         self._made: dict[tuple[str, str], Answer] = {}
         self._making = threading.Lock()
-        self._one = threading.Lock()  # moto is not made for several threads
+        self._one = threading.Lock()  # moto is not thread-safe
         self._new: set[str] = set()
         self.calls: Counter[str] = Counter()
         self.refused: set[str] = set()
         self.errors: dict[str, list[str]] = {}  # codes to answer with first, by call
         self.lost: set[str] = set()  # calls that work, but whose next answer is an error
         self.throttled = 0.0  # share of calls
-        self.settles = False  # what was just made is unknown to the next call
+        self.settles = False  # a new resource is unknown to the next call
         self.boots = True
         self.before: Callable[[str], None] = lambda _: None
 
@@ -137,7 +137,7 @@ class Emulator:
             return _error("RequestLimitExceeded", 503)
         if call in self.refused:
             return _error("UnauthorizedOperation", 403)
-        if fields.get("DryRun") == "true":  # moto makes the thing nevertheless
+        if fields.get("DryRun") == "true":  # moto would create the resource anyway
             return _error("DryRunOperation", 412)
         known = {each for each in self._new if each in fields.values()}
         if self.settles and known and not call.split(":")[1].startswith("Describe"):

@@ -14,7 +14,7 @@ LINK_SECONDS = 300  # a test that fails leaves no slow link behind
 
 
 def leave_standbys_behind(run: Run, leader: str, standby_addresses: Sequence[str]) -> None:
-    """Ends when all are far behind what the leader last published: an election goes by that."""
+    """Returns when all standbys are far behind the leader's last published position, which elections use."""
     slow_link(run, leader, standby_addresses)
     # It writes WAL and commits nothing: no client waits for these megabytes alone.
     megabyte = "pg_logical_emit_message(false, 'bulk', repeat('x', 1048576))"

@@ -1,4 +1,4 @@
-"""Clients that take connections and say nothing over them."""
+"""Clients that open connections and send nothing."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 
 @contextmanager
 def flood(address: str, connections: Mapping[int, int]) -> Iterator[None]:
-    """`connections`: how many, by port. Some may only be waiting to be taken."""
+    """`connections`: the number for each port. Some may still be waiting to be accepted."""
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (before[1], before[1]))
     try:

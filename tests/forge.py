@@ -21,7 +21,7 @@ NAME, PORT = "forge.example", 2222
 AUTHORITY = "/etc/bulkhead/pki/ca.crt"
 COMMAND_SECONDS = 900
 CLIENT_SECONDS = 600
-# What a client reads and sends passes through it, so that a transfer takes as long as a test needs.
+# Throttles a client's traffic in both directions, so that a transfer takes as long as a test needs.
 SLOW = """\
 import os
 import signal
@@ -62,7 +62,7 @@ class Forge:
         return self.on(self.server, f"{PROGRAM} {words}", check=check)
 
     def started(self, host: Host, command: str) -> "subprocess.Popen[str]":
-        """Beside whatever else the test does."""
+        """Starts a command in the background."""
         words = ["ssh", "-F", str(STATE / "ssh_config"), host.name, f"sudo sh -c {shlex.quote(command)}"]
         return subprocess.Popen(
             words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
@@ -75,8 +75,10 @@ class Forge:
     # --- people ---
 
     def trust(self) -> None:
-        """The one host key that all servers have, behind whichever address; and the name in the certificate,
-        since hg takes no address for it."""
+        """Makes the clients trust the host key that all servers share, at any address.
+
+        Also sets up the name in the certificate, because hg does not accept an address instead.
+        """
         secrets = yaml.safe_load((STATE / "inventory/group_vars/all/secrets.yml").read_text())
         key = load_ssh_private_key(secrets["repository_ssh_host_key"].encode(), password=None)
         public = key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
@@ -98,7 +100,7 @@ class Forge:
         return json.loads(answer) if answer else None
 
     def person(self, name: str) -> Person:
-        """With an account, a key of their own, and a repository of each kind."""
+        """Creates a user with an account, a key, and a repository of each kind."""
         self.on(
             self.server, f"echo 'long words for {name}' | {PROGRAM} run python manage.py forge_account {name}"
         )
@@ -117,7 +119,7 @@ class Forge:
     # --- the clients ---
 
     def ssh_words(self, key: str, options: str = "") -> str:
-        # A server that died says nothing any more: then the client ends after a minute.
+        # A dead server sends nothing, so the client times out after a minute.
         return (
             f"ssh -F none -i {key} -o IdentitiesOnly=yes -o IdentityAgent=none -o BatchMode=yes "
             f"-o UserKnownHostsFile=/root/clients/known_hosts -o StrictHostKeyChecking=yes "
@@ -129,7 +131,7 @@ class Forge:
         return self.on(self.client, f"timeout 60 {words} </dev/null", check=False)
 
     def words(self, person: Person, kind: str, ssh: str = "") -> str:
-        """The client of that kind, to be followed by what it is to do. `ssh` is another way to the server."""
+        """The command prefix for this kind of client. `ssh` overrides how it reaches the server."""
         ssh = ssh or self.ssh_words(person.key)
         settings = {
             "git": {
@@ -162,16 +164,16 @@ class Forge:
         return self.on(self.client, f"{self.words(person, 'hg')} {words}", check=check)
 
     def address(self, owner: Person, kind: str, name: str = "", over: str = "ssh", at: str = "") -> str:
-        """As a user types it. `at` is one server's own address, past the load balancer."""
+        """The URL as a user types it. `at` is one server's address, which bypasses the load balancer."""
         path = f"{owner.name}/{name or f'of-{kind}'}{'.git' if kind == 'git' else ''}"
         if over == "https":
             return f"https://{NAME}/{kind}/{path}"
         return f"ssh://{kind}@{at or self.public}:{PORT}/{path}"
 
     def slow_line(self, person: Person) -> str:
-        """A way to the server of about 1 MB a second, both ways."""
+        """A link to the server of about 1 MB per second in each direction."""
         slow = "exec python3 /root/clients/slow.py"
-        # No shell stays between them: it would hold the pipes, and the client not hear that ssh has ended.
+        # No shell may stay in between: it would hold the pipes open and hide ssh's exit from the client.
         script = (
             f'exec 3<&0\n{slow} < <(exec {self.ssh_words(person.key)} "$@" < <({slow} <&3 3<&-) 3<&-) 3<&-'
         )

@@ -34,7 +34,7 @@ control_socket_disable = True
 limit_request_line = 0
 keepalive = 0
 """
-# systemd passes sockets as the descriptors 3 and 4, and says whose they are.
+# systemd passes sockets as descriptors 3 and 4, and names the process that they are for.
 START = """
 import fcntl, os, sys
 

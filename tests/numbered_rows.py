@@ -1,4 +1,4 @@
-"""A client that inserts numbered rows (number-rows), and the rows that it was told are there."""
+"""A client that inserts numbered rows (number-rows), and its acknowledged rows."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from typing import Any, TypeVar
 
 @dataclass
 class Rows:
-    """Acknowledged rows: the time of each on one clock, and the place of its database if it has several."""
+    """Acknowledged rows: the time of each on one clock, and its database's index if there are several."""
 
     run: str
     acknowledged: dict[int, float] = field(default_factory=dict)
     places: dict[int, int] = field(default_factory=dict)
-    errors: str = ""  # what the client was refused
+    errors: str = ""  # the errors that the client received
 
     @property
     def longest_gap(self) -> float:
@@ -38,8 +38,10 @@ Kind = TypeVar("Kind", bound=Rows)
 
 @contextmanager
 def written(rows: Kind, node: str, settings: Mapping[str, Any]) -> Iterator[Kind]:
-    """The client runs on the node, with its first row written, for as long as the block does. Then `rows` has
-    what it wrote."""
+    """Runs the client on the node during the block, which starts once the first row is written.
+
+    Afterwards `rows` has the rows that it wrote.
+    """
     state = Path(os.environ["BULKHEAD_STATE"])
     log = state / "log" / f"{rows.run}.stderr"
     with log.open("w") as errors:

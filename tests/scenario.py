@@ -1,4 +1,4 @@
-"""What tests of several Molecule scenarios do. They run on the controller, in the scenario's environment."""
+"""Helpers for several Molecule scenarios. They run on the controller, in the scenario's environment."""
 
 import os
 import subprocess
@@ -14,7 +14,7 @@ from bulkhead.config.places import project
 CONVERGE_SECONDS = 900
 # `make prove`, and not `make test`: more rounds, and every case.
 LONG = os.environ.get("BULKHEAD_PROOF") == "long"
-# A mark, and no word within the test: the fixtures of a test that does not run take their time too.
+# A mark instead of a skip inside the test, which would still spend time on the test's fixtures.
 only_long = pytest.mark.skipif(not LONG, reason="in the long form (make prove)")
 
 
@@ -26,7 +26,7 @@ def shortened(cases: Iterable[Any], short: Collection[Any]) -> list[Any]:
 def wait_until(
     condition: Callable[[], object], seconds: float, what: str, *, poll_seconds: float = 0.2
 ) -> float:
-    """How long it took; fails the test when it did not come true."""
+    """Waits for the condition and returns the seconds it took. Fails the test on timeout."""
     began = time.monotonic()
     assert look_until(condition, seconds=seconds, poll_seconds=poll_seconds), (
         f"{what}: not within {seconds:.0f} s"
@@ -35,13 +35,13 @@ def wait_until(
 
 
 def stays(condition: Callable[[], object], seconds: float, what: str) -> None:
-    """Looks for so long whether it goes on to hold; fails in the moment when it does not."""
+    """Polls the condition for this long, and fails as soon as it is false."""
     ended = look_until(lambda: not condition(), seconds=seconds, poll_seconds=0.05)
     assert not ended, f"not for {seconds:.0f} s: {what}"
 
 
 def converge(name: str, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run the scenario's play once more; what it said, and no judgement of it."""
+    """Runs the scenario's play again and returns the result without checking it."""
     command = ["ansible-playbook", str(project() / f"molecule/{name}/converge.yml"), *arguments]
     return subprocess.run(
         command, cwd=project(), capture_output=True, text=True, timeout=CONVERGE_SECONDS, check=False
@@ -49,7 +49,7 @@ def converge(name: str, *arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 def end_old_logins(group: str, role: str) -> None:
-    """As the play old_logins of `bulkhead converge`."""
+    """Does the same as the play old_logins of `bulkhead converge`."""
     arguments = f"name={role} tasks_from=old_logins.yml"
     command = ["ansible", group, "--module-name", "include_role", "--args", arguments]
     done = subprocess.run(command, cwd=project(), capture_output=True, text=True, check=False)
@@ -57,6 +57,9 @@ def end_old_logins(group: str, role: str) -> None:
 
 
 def bring_addresses_home(fab: Callable[..., object], *, drain_seconds: int = 2) -> None:
-    """When this machine stands still for a moment, the other load balancer takes an address, and only an
-    operation brings it back. Whether addresses move without a cause is asked in test_failover."""
+    """Moves addresses back to their usual owners.
+
+    If this machine stalls briefly, the other load balancer takes an address, and only an operation moves it
+    back. test_failover checks that addresses do not move without a cause.
+    """
     fab("lb.failback", f"--drain-deadline={drain_seconds}", "--yes")

@@ -1,4 +1,4 @@
-"""What the scenarios of storage share: a writer that remembers what it was told, and nodes that break."""
+"""Helpers for the storage scenarios: a writer that records acknowledged writes, and nodes that can fail."""
 
 import itertools
 import os
@@ -15,7 +15,7 @@ from bulkhead.operations.drills.lab import Nodes
 from tests.scenario import wait_until
 from tests.trees import Words
 
-# The application's number: inventories/shared says so.
+# The application's uid, as set in inventories/shared.
 USER = 640
 AS_THE_APPLICATION = f"setpriv --reuid={USER} --regid={USER} --clear-groups"
 
@@ -25,7 +25,7 @@ def ssh_configuration() -> Path:
 
 
 class Node:
-    """A node of the scenario; it breaks as its container does, also where it has a kernel of its own."""
+    """A node of the scenario. Faults are applied to its container, even if it has its own kernel."""
 
     def __init__(self, lab: str, name: str, address: str) -> None:
         self.name = name
@@ -44,7 +44,7 @@ class Node:
         subprocess.run([FILES / "lab/wait-for-ssh", f"{self.name}={self.address}"], check=True)
 
     def log_in(self, seconds: float) -> None:
-        """A session of its own, not one more on a connection that is there."""
+        """Logs in on a new connection instead of reusing an open one."""
         subprocess.run(
             ["ssh", "-F", ssh_configuration(), "-o", "ControlPath=none", self.name, "true"],
             check=True,
@@ -68,8 +68,9 @@ class Node:
 
 
 class Writer:
-    """One of the programs beside this file, run by the application's user on a client. It writes to a volume,
-    and notes what it was told is there."""
+    """One of the programs beside this file, run by the application's user on a client. It writes to a volume
+    and logs each acknowledged write.
+    """
 
     def __init__(self, node: Node, program: str, *words: str) -> None:
         self.host = node.host
@@ -79,12 +80,12 @@ class Writer:
         self.words = f"/usr/local/bin/{program} {' '.join(words)} {self.log}"
 
     def acknowledged(self) -> list[tuple[str, float]]:
-        """What, and the seconds of the node's clock at which it was on stable storage."""
+        """Each acknowledged write, with the time on the node's clock when it reached stable storage."""
         told = self.host.check_output(f"cat {self.log}").split("\n")
         return [(line.split()[0], float(line.split()[1])) for line in told if line.count(" ") == 1]
 
     def goes_on(self, seconds: float = 60) -> float:
-        """Waits until more is acknowledged than now, and says how long that took."""
+        """Waits for another acknowledged write, and returns the seconds it took."""
         before = len(self.acknowledged())
         return wait_until(lambda: len(self.acknowledged()) > before, seconds, f"{self.unit} goes on")
 
@@ -95,13 +96,14 @@ class Writer:
 
 @contextmanager
 def writing(node: Node, program: str, *words: str) -> Iterator[Writer]:
-    """A writer that works, to the directory that is its last word; when it has ended, what it was told is
-    what the volume has. It ends by itself only when it is told of an error."""
+    """Runs a writer on the directory in its last argument. After it stops, its acknowledged writes match the
+    volume's content. It exits by itself only on an error.
+    """
     node.copy(Path(__file__).parent / program, f"/usr/local/bin/{program}")
     writer = Writer(node, program, *words)
     # On the volume as the application, since root is nobody there.
     writer.host.check_output(f"rm -f {writer.log} && {AS_THE_APPLICATION} rm -rf {writer.directory}")
-    # `mixed`: a client of Mercurial that is told to stop with the writer can leave half a push.
+    # `mixed`: a Mercurial client that gets the stop signal with the writer can leave a partial push.
     writer.host.check_output(
         f"systemd-run --quiet --collect --property=KillMode=mixed --unit={writer.unit} "
         f"{AS_THE_APPLICATION} {writer.words}"

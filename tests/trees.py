@@ -1,4 +1,4 @@
-"""Clones that people push from, and what each of them was told."""
+"""Clones that users push from, and their acknowledged pushes."""
 
 import re
 import secrets
@@ -16,22 +16,22 @@ from tests.scenario import wait_until
 # Five kernels on two cores, and a filer that may just have been booted.
 PATIENCE_SECONDS = 900
 RETRY_SECONDS = 1
-# Of people who push and clone, when their clients shall not take the processor from what is tested.
+# The pause of users who push and clone, so that their clients leave CPU time for the system under test.
 REST_SECONDS = 10
-# What no client may be told while a filer is away; that it should come back later, it may.
+# Errors that no client may get while a filer is down. A request to retry later is allowed.
 WRONG = re.compile(r"no repository|not found|permission denied|corrupt|bad object|missing|abandoned", re.I)
 
 
 @dataclass(frozen=True)
 class Words:
-    """`c` is the client in the clone; the last three are for a server, with the repository's directory."""
+    """Commands. `c` is the client in the clone; the last three are for a server and a repository path."""
 
-    commit: str  # and tell which
+    commit: str  # also prints the commit's id
     push: str
     tip: str
     check: str
     history: str
-    unfinished: str  # what a push that is cut off leaves there
+    unfinished: str  # the path that an interrupted push leaves behind
 
 
 WORDS = {
@@ -56,7 +56,7 @@ DEFAULT = {"git": "origin", "hg": "default"}
 
 
 class Tree:
-    """A repository of somebody's, and their clone of it."""
+    """A user's repository and their clone of it."""
 
     def __init__(self, forge: Forge, person: Person, kind: str, over: str = "ssh") -> None:
         self.forge = forge
@@ -67,7 +67,7 @@ class Tree:
         self.path = f"/root/work/{self.name}"
         self.words = WORDS[kind]
         self.acknowledged: list[str] = []
-        self.refused = 0  # tries that the client was told to repeat
+        self.refused = 0  # attempts that the server asked the client to retry
         self.wrong: list[str] = []
         self._newest = ""
         made = forge.api(person, "repositories", "POST", name=self.name, kind=kind)
@@ -104,7 +104,7 @@ class Tree:
         self._newest = self.run(f"{made} && {self.words.commit}").stdout.split()[-1]
 
     def clone(self, person: Person) -> str:
-        """Somebody's fresh one, in place of the last; where it is."""
+        """Replaces the last clone with a fresh one, and returns its path."""
         path = f"{self.path}-of-{person.name}"
         client = self.forge.words(person, self.kind)
         self.forge.on(self.forge.client, f"rm -rf {path} && {client} clone {self.address()} {path}")
@@ -127,7 +127,7 @@ class Tree:
         return self.forge.started(self.forge.client, self.script(self.words.push.format(to=to), line))
 
     def sees_newest(self, at: str = "") -> bool:
-        """Whether the server names the commit that it acknowledged last; False also when it was not there."""
+        """Whether the server reports the last acknowledged commit. False also if the server is down."""
         done = self.run(self.words.tip.format(to=self.address(at) if at else DEFAULT[self.kind]), check=False)
         if done.code:
             self._note(done)
@@ -158,7 +158,7 @@ class Tree:
                 self.sees_newest()
 
     def goes_on(self) -> float:
-        """Waits for a push that began after now, and says how long that took."""
+        """Waits for a push that starts after this call, and returns the seconds it took."""
         before = len(self.acknowledged)
         return wait_until(
             lambda: len(self.acknowledged) > before + 1, PATIENCE_SECONDS, f"{self.name} is pushed to"
@@ -181,8 +181,7 @@ class Tree:
 
 @contextmanager
 def pushing(trees: Sequence[Tree], *, clone: bool = False) -> Iterator[None]:
-    """All of them are pushed to, commit after commit, while the block lasts. With `clone` they are cloned
-    after each push, and then left alone for a moment."""
+    """Pushes commits to all trees during the block. With `clone`, a clone and a pause follow each push."""
     stop = threading.Event()
     with ThreadPoolExecutor(len(trees)) as threads:
         streams = [threads.submit(tree.keep_pushing, stop, clone=clone) for tree in trees]

@@ -1,6 +1,6 @@
-"""A websocket client of the standard library alone, so that tests can also run it on a node.
+"""A websocket client that uses only the standard library, so that tests can also run it on a node.
 
-websocket.py ADDRESS PORT PATH       sends a line of its input, prints the answer; in the end the close code
+websocket.py ADDRESS PORT PATH    sends each input line and prints the reply, then prints the close code
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""What the suite needs to look at a cluster as its users and operators do: the lab, the scenario
-`cluster` or live hosts. ANSIBLE_INVENTORY says which; BULKHEAD_URL and BULKHEAD_CA may name another way."""
+"""Fixtures that access a cluster as its users and operators do: the lab, the scenario `cluster` or live
+hosts. ANSIBLE_INVENTORY selects the cluster. BULKHEAD_URL and BULKHEAD_CA can override how it is reached.
+"""
 
 import json
 import os
@@ -77,7 +78,7 @@ class Outside:
     def get(
         self, path: str, *, address: str | None = None, headers: dict[str, str] | None = None
     ) -> Response:
-        """Asks for a path; `address` chooses a virtual address, and the first public one is the default."""
+        """Requests a path. `address` selects a virtual address; the default is the first public one."""
         return self.ask("GET", path, address=address, headers=headers)
 
     def ask(
@@ -135,9 +136,11 @@ def fab() -> Fab:
 
 @pytest.fixture(scope="session")
 def fab_well(fab: Fab, inventory: Inventory) -> Fab:
-    """`fab`, for screens of a cluster where all is well. They wait some seconds for a host and no longer,
-    which may be too short while these tests keep the machine busy: then they are asked again. In a lab an
-    address that was at home before is brought back; one that never was is a fault."""
+    """`fab` for the screens of a healthy cluster, with retries.
+
+    Screens wait only a few seconds for a host, which may be too short while these tests load the machine. In
+    a lab, an address that has left its usual owner is moved back. One that was never there is a fault.
+    """
     in_lab = "lab_name" in inventory.variables
     was_well = False
 
@@ -157,7 +160,7 @@ def fab_well(fab: Fab, inventory: Inventory) -> Fab:
 
 @pytest.fixture(scope="session")
 def told_well(fab_well: Fab) -> Callable[[str], dict[str, Any]]:
-    """What a screen of `fab` says as data. What is wrong is the whole of the error: the rest fills pages."""
+    """Returns a screen of `fab` as data. The error shows only the findings, because the rest fills pages."""
 
     def ask(screen: str) -> dict[str, Any]:
         done = fab_well(screen, "--json")

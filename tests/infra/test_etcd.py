@@ -1,4 +1,4 @@
-"""etcd's members: together, encrypted, closed. Changes nothing, so it runs on live hosts too."""
+"""etcd is clustered, encrypted and restricted. Changes nothing, so it runs on live hosts too."""
 
 import json
 

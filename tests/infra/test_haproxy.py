@@ -19,7 +19,7 @@ testinfra_hosts = ["ansible://load_balancers"]
 SCHEMA = Path(__file__).parents[2] / "docs/haproxy-log.md"
 TYPES = {"string": str, "number": int}
 
-# Asks a port of the node itself over TLS; prints the status and the body.
+# Sends a request to a local port over TLS, and prints the status and the body.
 ASK = """
 import base64, http.client, json, ssl, sys
 address, port, path, given, pair = json.loads(sys.stdin.read())
@@ -66,7 +66,7 @@ def variables(host: testinfra.host.Host) -> dict[str, Any]:
 
 
 def run(host: testinfra.host.Host, program: str, *given: Any) -> Any:
-    """Run a program on the node; what it is given, secrets too, goes in on its standard input."""
+    """Runs a program on the node. Its arguments, including secrets, are passed on standard input."""
     with host.sudo():
         return host.run("printf %%s %s | python3 -c %s", json.dumps(given), program)
 
@@ -185,7 +185,7 @@ def logged(host: testinfra.host.Host) -> list[dict[str, Any]]:
 
 
 def test_the_log_is_as_documented(host: testinfra.host.Host, address: str) -> None:
-    """A request of the test's own and whatever else is there."""
+    """Checks the test's own request and all other entries in the log."""
     path = f"/{uuid.uuid4()}"
     run(host, ASK, address, 8404, path, "", False)
     lines = look_until(
@@ -211,7 +211,7 @@ def test_brokers_take_clients_at_the_internal_address(
         pytest.skip("this environment has no brokers, and so no front end for them")
     for each in inventory.virtual_addresses:
         if each.kind == "internal":
-            assert run(host, AMQP, each.address).stdout.strip() == "1"  # a method: the broker begins to talk
+            assert run(host, AMQP, each.address).stdout.strip() == "1"  # a method frame: the handshake begins
 
 
 def test_every_broker_is_up_in_the_front_end(host: testinfra.host.Host, inventory: Inventory) -> None:

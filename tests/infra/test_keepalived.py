@@ -1,4 +1,4 @@
-"""Who owns each virtual address, and whether every load balancer could. Runs on live hosts too."""
+"""The owner of each virtual address, and whether every load balancer could own it. Runs on live hosts too."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def addresses(host: testinfra.host.Host) -> dict[str, str]:
 
 def holds(host: testinfra.host.Host, address: str) -> bool:
     exact = f"{address}/{ipaddress.ip_address(address).max_prefixlen}"
-    # On lo is what an old owner keeps for its connections.
+    # A former owner keeps the address on lo for its open connections.
     shown = host.check_output(f"ip -oneline address show to {exact}").splitlines()
     return any(line.split()[1] != "lo" for line in shown)
 

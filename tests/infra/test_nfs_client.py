@@ -1,4 +1,4 @@
-"""The application can write to each volume; a filer's is mounted as it has to be, and services need it."""
+"""The application can write to each volume. Filer volumes are mounted correctly, and services need them."""
 
 import testinfra.host
 
@@ -14,11 +14,11 @@ def test_the_application_may_write_to_every_volume(host: testinfra.host.Host) ->
     for volume in variables["volumes"]:
         path = f"/srv/volumes/{volume['id']}"
         if volume["state"] == "retired":
-            # One without a filer is mounted by others, and theirs to let go.
+            # The operator mounts and unmounts a volume that has no filer.
             assert "filer" not in volume or not host.mount_point(path).exists
             continue
         with host.sudo(user):
-            host.check_output(f"test -w {path}/.")  # to ask is to mount
+            host.check_output(f"test -w {path}/.")  # access triggers the mount
         if "filer" not in volume:
             continue
         assert host.mount_point(path).filesystem in ("nfs4", "autofs")

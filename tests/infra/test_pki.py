@@ -11,7 +11,7 @@ WARNING_SECONDS = 30 * 86400
 @pytest.fixture
 def names(host: testinfra.host.Host) -> list[str]:
     variables = host.ansible.get_variables()
-    address = variables["node_address"]  # a literal of the host's own, or the template that says ansible_host
+    address = variables["node_address"]  # the host's literal value, or the template for ansible_host
     own = [variables["inventory_hostname"], variables["ansible_host"] if "{{" in address else address]
     addresses = variables["virtual_addresses"]
     groups = variables["group_names"]

@@ -43,9 +43,9 @@ def test_what_status_tells_to_type_shows_every_member(host: testinfra.host.Host,
 
 
 def test_the_watch_looks_at_this_member(host: testinfra.host.Host) -> None:
-    """It writes what Patroni does not report, and in a healthy cluster that is nothing."""
+    """The watch records problems that Patroni does not report. A healthy cluster has none."""
     state = host.file("/run/postgres-watch/state.json")
-    # One look may meet Patroni while it opens its listener anew.
+    # One poll may fail while Patroni reopens its listener.
     wait_until(lambda: json.loads(state.content_string) == {}, 30, "the watch finds nothing")
 
 

@@ -1,5 +1,6 @@
-"""`bulkhead queues`, and what `bulkhead status` says of its tiers, against what the nodes say.
-Changes nothing, so it runs on live hosts too."""
+"""Compares `bulkhead queues`, and the same tiers in `bulkhead status`, with the nodes' own state. Changes
+nothing, so it runs on live hosts too.
+"""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""RabbitMQ's brokers: together, encrypted, closed. Changes nothing, so it runs on live hosts too."""
+"""RabbitMQ is clustered, encrypted and restricted. Changes nothing, so it runs on live hosts too."""
 
 import json
 import os
@@ -42,9 +42,7 @@ def test_nothing_listens_without_tls_or_on_another_address(host: testinfra.host.
         *(f"{address}:{port}" for port in (4369, 5671, 15671, 15691, 25672)),
     }
     for port in (5671, 15671, 15691):
-        assert (
-            host.run(CURL + f"https://{address}:{port}/").rc != 60
-        )  # 60: a certificate that is not believed
+        assert host.run(CURL + f"https://{address}:{port}/").rc != 60  # 60: untrusted certificate
 
 
 def test_the_metrics_answer(host: testinfra.host.Host, address: str) -> None:

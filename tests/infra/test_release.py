@@ -1,10 +1,10 @@
-"""What every service of the application finds on its host. Changes nothing, so it runs on live hosts too."""
+"""The environment of the application's services. Changes nothing, so it runs on live hosts too."""
 
 import testinfra.host
 
 testinfra_hosts = ["ansible://app_servers", "ansible://workers"]
 
-# Of each process: the kind of file system that its temporary files are on, as the process sees it.
+# Prints the file system type of each process's temporary files, as the process sees it.
 KINDS = """
 for unit in $(systemctl list-units --state=running --plain --no-legend "$0-*.service" | cut -d " " -f 1); do
     process=$(systemctl show --property=MainPID --value "$unit")

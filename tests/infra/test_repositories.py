@@ -14,7 +14,7 @@ def test_what_one_pushes_others_clone(forge: Forge, alice: Person, bob: Person, 
     tree.commit(files=20, size=100_000)
     assert tree.push()
     forge.on(forge.client, f"diff --recursive --exclude=.git --exclude=.hg {tree.path} {tree.clone(bob)}")
-    # A worker has looked at it, over a mount of its own.
+    # A worker has read it through its own mount.
     took = wait_until(lambda: tree.sql("r.commits") == "1", PATIENCE_SECONDS, "its commits are counted")
     print(f"counted {took:.1f} s after the push")
     tree.prove()

@@ -1,4 +1,4 @@
-"""`bulkhead status` on a cluster where all is well, against what the cluster itself says. Changes nothing."""
+"""Compares `bulkhead status` on a healthy cluster with the cluster's own state. Changes nothing."""
 
 import json
 import shlex
@@ -81,7 +81,7 @@ def test_one_release_runs_everywhere(status: dict[str, Any], inventory: Inventor
 
 
 def logins(connections: Connections, host: Host, environment_file: str) -> Node:
-    """What the host says of the application's logins, with the settings in this file."""
+    """The host's report on the application's logins, using the settings in this file."""
     settings = {"parts": list(LOGINS.values()), "environment_file": environment_file, "limit_seconds": 10}
     program = probes.with_secrets("node", {}, "logins")
     command = f"python3 - {shlex.quote(json.dumps(settings))}"
@@ -89,7 +89,7 @@ def logins(connections: Connections, host: Host, environment_file: str) -> Node:
 
 
 def test_logins_with_another_password_are_refused_and_told(inventory: Inventory) -> None:
-    """On a node, with a copy of the application's settings whose passwords are not the right ones."""
+    """Runs on a node, with a copy of the application's settings that has wrong passwords."""
     if not inventory.hosts("brokers"):
         pytest.skip("one of the two logins is that of the brokers")
     host = inventory.hosts("app_servers")[0]

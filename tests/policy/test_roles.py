@@ -1,4 +1,4 @@
-"""Every role has the same rooms, and its inputs are told once."""
+"""Every role has the same layout, and documents its inputs once."""
 
 from pathlib import Path
 from typing import Any
@@ -62,8 +62,9 @@ def test_inputs_carry_the_name_of_the_role(role: Path) -> None:
 
 def test_every_role_has_a_scenario(role: Path) -> None:
     covered = {path.parent.name for path in (ROOT / "molecule").glob("*/molecule.yml")}
-    # These have no service of their own. The builder is proved by what it builds, in scenario gunicorn; the
-    # release program by what it switches, in gunicorn and celery. Scenario backups has pgBackRest.
+    # These roles have no service. The scenario gunicorn tests the builder through its builds. The scenarios
+    # gunicorn and celery test the release program through its switches. The scenario backups tests
+    # pgBackRest.
     assert role.name in covered | {"builder", "release", "pgbackrest"}
 
 
@@ -78,7 +79,7 @@ def test_templates_and_files_state_owner_and_mode(role: Path) -> None:
 
 
 def test_what_notifies_by_file_has_its_handler() -> None:
-    """Ansible looks for the handler when the file changes: a wrong name would be found that day only."""
+    """Ansible looks up a handler only when the file changes, so a wrong name goes unnoticed until then."""
     known = set()
     for path in (ROOT / "roles").glob("*/handlers/main.yml"):
         for handler in load(path):

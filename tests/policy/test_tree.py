@@ -1,4 +1,4 @@
-"""What the project promises of itself: one home for each thing, nothing secret, nothing of one machine."""
+"""Rules for the source tree: one place for each thing, no secrets, nothing specific to one machine."""
 
 import re
 import subprocess
@@ -10,7 +10,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def tracked() -> list[Path]:
-    """What git keeps, and what it would keep if it were added now."""
+    """The files that git tracks, or would track if they were added now."""
     listed = subprocess.run(
         ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
         cwd=ROOT,
@@ -101,7 +101,7 @@ def test_strategy_of_ansible_is_one_switch() -> None:
 
 
 def test_no_template_takes_its_order_from_a_set() -> None:
-    # These filters give an order of their own at each run, and a file written from it changes at each run.
+    # These filters return a different order on each run, so a file written from them changes on each run.
     pattern = re.compile(r"\| *(union|intersect|difference|symmetric_difference)\(")
     found = [path for path, text in texts() if path.suffix == ".j2" if pattern.search(text)]
     assert not found

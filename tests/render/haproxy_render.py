@@ -25,7 +25,7 @@ filters = _plugin()
 
 
 def render(template: str, inputs: dict[str, Any]) -> str:
-    """Render one template of templates/haproxy/ as Ansible does: blocks take their newline with them."""
+    """Render one template of templates/haproxy/ as Ansible does, removing the newline after each block."""
     environment = jinja2.Environment(  # noqa: S701 - these are configuration files, not pages from strangers
         loader=jinja2.FileSystemLoader(ROOT / "templates/haproxy"),
         trim_blocks=True,

@@ -1,9 +1,9 @@
-"""Runs beside the rendered queue of an application server, with slow clients and a stand-in for nginx.
+"""Tests the rendered queue of an application server, with slow clients and a stand-in for nginx.
 
     slow_clients.py DIRECTORY
 
-Prints as JSON how each group of uploads was answered (`stored` means that nginx got it), and whether
-nginx may store the next response beside so many that are still read.
+Prints as JSON the responses to each group of uploads (`stored` means that nginx got it), and whether nginx
+may store the next response while a given number of others are still being read.
 """
 
 import contextlib
@@ -24,8 +24,9 @@ answers: queue.Queue[str] = queue.Queue()
 
 
 class Nginx(socketserver.StreamRequestHandler):
-    """It stores requests for /store, and begins a response for /read. To all others it answers 500: itself,
-    or for the application."""
+    """Stores requests for /store, and begins a response for /read. Returns 500 for all others, either as its
+    own error or as the application's.
+    """
 
     def handle(self) -> None:
         head = b"".join(iter(self.rfile.readline, b"\r\n"))
@@ -109,7 +110,7 @@ def wait_until_empty() -> None:
             told = admin.makefile().read()
         if "conn_cur=" not in told.replace("conn_cur=0", ""):
             return
-        time.sleep(0.1)  # between two looks at a condition
+        time.sleep(0.1)  # poll interval
     raise AssertionError(told)
 
 
@@ -124,7 +125,7 @@ try:
         with contextlib.suppress(OSError):
             connect().close()
             break
-        time.sleep(0.1)  # between two looks at a condition
+        time.sleep(0.1)  # poll interval
     sized = "Content-Length: {}".format
     print(
         json.dumps(

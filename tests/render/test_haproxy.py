@@ -124,7 +124,7 @@ CASES = {
 
 
 def pair() -> tuple[str, str]:
-    """Return a certificate that signed itself, and its key."""
+    """Return a self-signed certificate and its key."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "node")])
     now = datetime.datetime.now(datetime.UTC)
@@ -196,7 +196,7 @@ def test_full_front_ends_leave_room_for_the_check_of_keepalived(case: str, megab
 
 
 def test_probes_are_not_counted_where_the_kernel_does_not() -> None:
-    """With TCP_USER_TIMEOUT the first probe without an answer ends a connection, whatever their number is."""
+    """With TCP_USER_TIMEOUT the first unanswered probe ends a connection, regardless of the probe count."""
     sections = re.split(r"\n(?=\S)", haproxy_render.render("haproxy.cfg.j2", CASES["lab"]))
     limited = [section for section in sections if " tcp-ut " in section]
     assert limited
@@ -211,7 +211,7 @@ def test_operations_check_it_as_whole_as_it_is(checker: Checker, checked_directo
 
 
 def test_a_slow_front_page_takes_no_server_out() -> None:
-    """Applications without a path for health checks answer with it."""
+    """Applications without a health check path are checked on their front page."""
     stated = CASES["lab"]
     unstated = {**stated, "haproxy_pools": [{**pool, "check_path": ""} for pool in stated["haproxy_pools"]]}
     assert "timeout check 10s" not in haproxy_render.render("haproxy.cfg.j2", stated)
@@ -224,7 +224,7 @@ def test_a_configuration_can_be_shown_to_anyone() -> None:
 
 
 def test_two_load_balancers_are_alike_for_a_hand_over(tmp_path: Path) -> None:
-    """What has to differ between them is all that does; one word that is not the same is found."""
+    """Only the expected parts differ between them. Any other difference, even one word, is detected."""
     pair = [{"name": "lb1", "address": "198.18.0.11"}, {"name": "lb2", "address": "198.18.0.12"}]
     digests = []
     for first, second, edit in ((0, 1, ""), (1, 0, ""), (1, 0, "    timeout tunnel 2h\n")):

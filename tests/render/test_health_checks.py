@@ -1,4 +1,4 @@
-"""The load balancers' health checks ask as a browser does."""
+"""The load balancers' health checks send requests as a browser does."""
 
 from __future__ import annotations
 
