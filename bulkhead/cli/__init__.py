@@ -5,10 +5,17 @@ Modules are loaded when they are needed: a status screen should not wait for wha
 
 from __future__ import annotations
 
+import atexit
+import gc
+
 from invoke.collection import Collection
 
 from bulkhead.cli import app, cloud, db, lb, project, volume_backups
 from bulkhead.cli import operations as on
+
+# Most objects are modules, which live to the end. Searching them for garbage is a tenth of a short command.
+gc.freeze()
+atexit.register(gc.freeze)
 
 volumes = Collection(
     "volumes", on.evacuate, on.confirm, volume_backups.backup, volume_backups.restore, volume_backups.drill

@@ -63,7 +63,10 @@ def connect(host: Host, *, timeout_seconds: float = CONNECT_TIMEOUT_SECONDS) -> 
             # paramiko has one timeout for connection and handshake, but a busy host needs more for the
             # latter.
             where = (route.address, route.port)
-            connection.connect_kwargs["sock"] = socket.create_connection(where, timeout=timeout_seconds)
+            direct = socket.create_connection(where, timeout=timeout_seconds)
+            # A command is several small packets, and each would wait 40 ms for a delayed acknowledgement.
+            direct.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            connection.connect_kwargs["sock"] = direct
         connection.open()
     except UnknownKeyError as error:
         raise UntrustedHostError(

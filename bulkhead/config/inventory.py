@@ -21,7 +21,6 @@ from bulkhead.config.ansible_values import first_template, in_clear, is_secret, 
 from bulkhead.config.defaults import completed
 from bulkhead.config.kept_inventory import kept
 from bulkhead.config.places import FILES, ansible_environment, project
-from bulkhead.config.shape import moved_by_cloud
 from bulkhead.config.sizes import Node, nodes_of
 from bulkhead.errors import SettingsError
 
@@ -138,6 +137,12 @@ class Inventory:
 
     def groups_of(self, host: str) -> tuple[str, ...]:
         return tuple(group for group, members in self.groups.items() if host in members)
+
+
+def moved_by_cloud(entry: Mapping[str, Any]) -> bool:
+    """Whether load balancers in a cloud move this virtual address by its API. Public ones without an
+    `elastic_ip` belong to the cloud's own load balancer."""
+    return bool(entry.get("elastic_ip") or entry.get("route_tables") or entry["kind"] == "internal")
 
 
 def store_of(inventory: Inventory | Host) -> Path:

@@ -143,12 +143,6 @@ def interface_of(address: str, node_networks: Iterable[Mapping[str, Any]]) -> di
     return {"interface": interface, "prefix": network.prefixlen, "cidr": f"{wanted}/{network.prefixlen}"}
 
 
-def moved_by_cloud(entry: Mapping[str, Any]) -> bool:
-    """Whether load balancers in a cloud move this virtual address by its API. Public ones without an
-    `elastic_ip` belong to the cloud's own load balancer."""
-    return bool(entry.get("elastic_ip") or entry.get("route_tables") or entry["kind"] == "internal")
-
-
 def share(total: int, percent: str) -> int:
     """The percentage of the total, rounded down, but at least 1."""
     return max(1, total * int(percent[:-1]) // 100)

@@ -237,7 +237,7 @@ def _look(inventory: Inventory, connections: Connections, host: Host, patient: b
         secrets[BROKER_LOGIN] = operator_logins(host, BROKER_LOGIN)
     if "operations" in parts:
         secrets[etcd.LOGIN] = operator_logins(host, etcd.LOGIN)
-    command = f"python3 - {shlex.quote(json.dumps(settings))}"
+    command = f"python3 -IS - {shlex.quote(json.dumps(settings))}"
     program = probes.with_secrets("node", secrets, *more)
     try:
         result = connections.run(host, command, input=program, timeout_seconds=PATIENCE_SECONDS)

@@ -8,7 +8,8 @@ from typing import Any
 
 from ansible.errors import AnsibleFilterError
 
-from bulkhead.config.shape import interface_of, moved_by_cloud
+from bulkhead.config.inventory import moved_by_cloud
+from bulkhead.config.shape import interface_of
 
 Networks = Sequence[Mapping[str, Any]]
 

@@ -67,7 +67,7 @@ def critical() -> list[str]:
         {
             "node_address": "127.0.0.1",
             "virtual_host": "forge",
-            "secrets": {"rabbitmq_operator_password": "a-word"},
+            "secrets": {"rabbitmq_operator_password": [{"name": "operator", "password": "a-word"}]},
         }
     )
 

@@ -50,6 +50,10 @@ COLUMNS = (
 )
 
 
+class LoginError(RuntimeError):
+    """A service refuses the password."""
+
+
 def output(*command: str) -> str:
     """Returns a command's output. Raises its last error line if it fails."""
     done = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
@@ -184,7 +188,7 @@ def fetch(
         connection.request("POST" if body is not None else "GET", path, body=body, headers=headers or {})
         answer = connection.getresponse()
         if answer.status == http.client.UNAUTHORIZED:
-            raise PermissionError(f"port {port} does not take this user's password")
+            raise LoginError(f"port {port} does not take this user's password")
         return answer.read()
     except TimeoutError:
         raise RuntimeError(f"no answer within {limit:g} s") from None
@@ -279,7 +283,7 @@ def manage(settings: Settings, path: str) -> Any:
         headers = {"Authorization": f"Basic {basic}"}
         try:
             return json.loads(fetch(settings, 15671, f"/api/{path}", headers=headers, share=MANAGEMENT_SHARE))
-        except PermissionError as error:
+        except LoginError as error:
             refusal = error
     raise refusal
 
