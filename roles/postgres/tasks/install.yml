@@ -24,12 +24,6 @@
   ansible.builtin.include_tasks: patroni.yml
   when: postgres_patroni == 'pypi'
 
-- name: Leave patronictl to Debian's package
-  ansible.builtin.file:
-    path: /usr/local/bin/patronictl
-    state: absent
-  when: postgres_patroni == 'debian'
-
 # On all members, because each can become the leader.
 - name: Install the packages of the databases' extensions
   bulkhead_packages:
