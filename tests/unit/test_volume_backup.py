@@ -1,5 +1,6 @@
 """Backups of volumes: repositories stay whole while people push, and nothing replaces a good backup."""
 
+import dataclasses
 import re
 import shutil
 import subprocess
@@ -185,6 +186,8 @@ def test_a_backup_during_pushes(repository: Repository, settings: Settings, tmp_
         assert (into / "media/photo[1].jpg").read_text() == "a photo"
     assert drill.drill(settings)
     assert state.read("volume1")["proven"]["repositories"] == 1
+    assert not drill.drill(dataclasses.replace(settings, sample_bytes=1))
+    assert "none of 1 repositories fits" in state.read("volume1")["failed"]["error"]
 
 
 def restic(settings: Settings) -> Restic:

@@ -61,18 +61,24 @@ def _prove(settings: Settings, volume: Volume, store: Store, work: Path) -> tupl
         raise ResticError("there is no backup yet")
     snapshot = snapshots[-1]
     room = min(settings.sample_bytes, int(shutil.disk_usage(work).free * SHARE_OF_FREE_SPACE))
-    size = 0
+    size = count = 0
     repositories = sample(restic.dump(snapshot, snapshot.references), MOST_REPOSITORIES)
     for one in repositories:
         size += _restore(restic, snapshot, one.path, work, room - size)
         if (work / one.path).exists():
             references.put_back(work, one, snapshot.at)
             references.check(work, one)
+            count += 1
+    if repositories and not count:
+        raise ResticError(
+            f"none of {len(repositories)} repositories fits into {room // 10**6} MB. "
+            f"Raise volume_backups_sample_megabytes, or free space in {work.parent}"
+        )
     for _ in range(MOST_DIRECTORIES):
         path = _random_directory(restic, snapshot, {one.path.partition("/")[0] for one in repositories})
         if path and not (work / path).exists():
             size += _restore(restic, snapshot, path, work, room - size)
-    return size, len(repositories)
+    return size, count
 
 
 def sample(lines: Iterable[str], count: int) -> list[References]:
