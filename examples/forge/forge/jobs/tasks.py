@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from celery.exceptions import Reject, SoftTimeLimitExceeded
-from django.db import InterfaceError, OperationalError, transaction
+from django.db import InterfaceError, OperationalError, connection, transaction
 from django.db.models import F
 from django.db.models.functions import Coalesce
 from django.utils import timezone
@@ -56,6 +56,8 @@ def outlast(attempt: Callable[[], str]) -> str:
         except (OperationalError, InterfaceError) as error:
             log.warning("the database is unavailable, retrying: %s", " ".join(str(error).split()))
             away = True
+            if not connection.in_atomic_block:
+                connection.close()  # Django would use the broken one again
         except SoftTimeLimitExceeded:
             if not away:
                 raise
