@@ -90,7 +90,7 @@ class Gateway:
             raise
         except (OSError, http.client.HTTPException) as error:
             self._connection.close()
-            raise ConnectionError(f"{self._endpoint}: {error or type(error).__name__}") from error
+            raise ConnectionError(f"{self._endpoint}: {str(error) or type(error).__name__}") from error
 
 
 def serving(endpoints: Iterable[str], ca_path: str) -> Gateway:

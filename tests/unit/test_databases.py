@@ -106,6 +106,9 @@ class Cluster:
             self.leader = candidate
         return self.refusal
 
+    def follow(self, old: str, new: str) -> None:
+        assert old != new == self.leader
+
     def reboot(self, host: str) -> None:
         assert host != self.leader, "a leader must hand over first"
         self.log.append(f"{host}: reboot")

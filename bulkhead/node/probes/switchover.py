@@ -5,7 +5,6 @@ the primary, and otherwise the reason. Patroni's own answer can be a second late
 """
 
 import contextlib
-import http.client
 import ssl
 import sys
 import threading
@@ -15,7 +14,7 @@ import urllib.parse
 import psycopg2
 import yaml
 
-from bulkhead.node.postgres_watch import ANSWER_SECONDS, SETTINGS, Patroni
+from bulkhead.node.postgres_watch import EXPECTED, SETTINGS, Patroni, exchange
 
 FINISH_SECONDS = 1.0  # for running requests and transactions; all other clients wait meanwhile
 POLL_SECONDS = 0.05
@@ -39,15 +38,12 @@ def let_work_finish() -> None:
 
 
 def is_primary(address: str, context: ssl.SSLContext) -> bool:
-    """By the question that the load balancers ask."""
-    connection = http.client.HTTPSConnection(address, timeout=ANSWER_SECONDS, context=context)
+    """By PostgreSQL's own state. Patroni's /primary succeeds earlier, while writes would still be refused."""
     try:
-        connection.request("OPTIONS", "/primary")
-        return connection.getresponse().status == http.client.OK
-    except (OSError, http.client.HTTPException):
+        member = exchange(address, context, "/patroni", None, {})
+    except EXPECTED:
         return False
-    finally:
-        connection.close()
+    return (member["role"], member["state"]) == ("primary", "running")
 
 
 def switch(candidate: str, seconds: float) -> str:

@@ -13,7 +13,6 @@ from bulkhead.errors import Error
 # The load balancers end a hold by themselves after this time. templates/haproxy/postgres.cfg.j2 allows 20 s.
 HOLD_SECONDS = 15
 ANSWER_SECONDS = 5.0
-HOLD = "experimental-mode on; set var proc.held_until expr date({seconds})"
 BACK_ENDS = ("postgres_primary", "postgres_primary_pooled")
 
 Redirect = Callable[[str, str], None]
@@ -21,10 +20,9 @@ Redirect = Callable[[str, str], None]
 
 @contextmanager
 def clients_held(inventory: Inventory, connections: Connections) -> Iterator[Redirect]:
-    """Holds clients during the block. Call the result with the old and the new primary, so that they need not
-    wait for the next health check. A load balancer that does not answer holds nothing."""
+    """Holds requests during the block. Connections wait until the result is called with the old and the new
+    primary. A load balancer that does not answer holds nothing."""
     api = RuntimeApi(connections)
-    routes: list[str] = []
 
     def send(hosts: list[Host], *commands: str) -> list[Host]:
         answers = connections.each(
@@ -33,14 +31,20 @@ def clients_held(inventory: Inventory, connections: Connections) -> Iterator[Red
         return [host for host in hosts if not isinstance(answers[host.name], Error)]
 
     def redirect(old: str, new: str) -> None:
-        for back_end in BACK_ENDS:
-            routes.append(f"set server {back_end}/{old} health down")
-            routes.append(f"set server {back_end}/{new} health up")
+        # The next health check would do the same, up to a second later.
+        states = (f"{old} health down", f"{new} health up")
+        routes = [f"set server {back_end}/{state}" for back_end in BACK_ENDS for state in states]
+        send(balancers, *routes, hold("connections", 0))
 
     # Connects first, so that no client waits while a dead load balancer is tried.
     balancers = send(inventory.hosts("load_balancers"), "show version")
     try:
-        send(balancers, HOLD.format(seconds=HOLD_SECONDS))
+        send(balancers, hold("requests", HOLD_SECONDS), hold("connections", HOLD_SECONDS))
         yield redirect
     finally:
-        send(balancers, *routes, HOLD.format(seconds=0))
+        send(balancers, hold("connections", 0), hold("requests", 0))
+
+
+def hold(clients: str, seconds: int) -> str:
+    """The command of HAProxy's runtime API that holds `requests` or `connections` from now on."""
+    return f"experimental-mode on; set var proc.{clients}_held_until expr date({seconds})"

@@ -20,6 +20,19 @@ from bulkhead.status import facts
 from bulkhead.status.facts import Node
 
 STATUS = "See the problem: bulkhead status"
+# Patroni leads the other standbys to a new primary only after 2 s, and commits wait for one of them. This makes
+# the same change at once. It leaves a file alone that Patroni has begun to write.
+FOLLOW = """set -e; umask 077
+cd "$(sed -n 's/^  data_dir: //p' /etc/patroni/config.yml)"
+change() {
+    text=$(cat "$1")
+    case $text in *"$2"*) printf '%s\\n' "${text%%"$2"*}$3${text#*"$2"}" >"$1.new" && mv "$1.new" "$1" ;; esac
+}
+change ~postgres/.pgpass.patroni "$1:" "$2:"
+change postgresql.conf " host=$1 " " host=$2 "
+kill -HUP "$(head -n 1 postmaster.pid)"
+"""
+FOLLOW_SECONDS = 2.0
 
 
 class Members(Protocol):
@@ -32,6 +45,8 @@ class Members(Protocol):
     def clients_held(self) -> AbstractContextManager[Redirect]: ...
 
     def switch(self, leader: str, candidate: str, seconds: float) -> str: ...
+
+    def follow(self, old: str, new: str) -> None: ...
 
     def reboot(self, host: str) -> None: ...
 
@@ -63,6 +78,16 @@ class RealMembers:
             self._hosts[leader], command, input=probes.source("switchover"), timeout_seconds=2 * seconds
         )
         return done.stdout.strip()
+
+    def follow(self, old: str, new: str) -> None:
+        """Leads the other standbys to the new primary. If that fails, Patroni does it."""
+        addresses = [self._hosts[name].node_address for name in (old, new)]
+        command = shlex.join(["runuser", "-u", "postgres", "--", "sh", "-c", FOLLOW, "follow", *addresses])
+        self._connections.each(
+            [host for name, host in self._hosts.items() if name not in (old, new)],
+            lambda host: self.work(host.name, command, FOLLOW_SECONDS),
+            timeout_seconds=FOLLOW_SECONDS,
+        )
 
     def reboot(self, host: str) -> None:
         send_reboot(self._inventory, self._actions, self._hosts[host])

@@ -116,6 +116,7 @@ def hand_over(planned: Switchover, members: Members) -> None:
                 f"{planned.candidate} did not take over from {planned.leader}: {reason}.", mend=STATUS
             )
         redirect(planned.leader, planned.candidate)
+        members.follow(planned.leader, planned.candidate)
     try:
         tried_until(
             lambda: members.work(planned.candidate, WRITE, WRITE_SECONDS),

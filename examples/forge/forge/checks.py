@@ -70,6 +70,11 @@ def _database_connection():
     global _kept_connection
     if _kept_connection is None:
         _kept_connection = connections.create_connection(DEFAULT_DB_ALIAS)
+        # In a switchover, load balancers hold this connection for seconds. It must not fail just before the
+        # requests that they held arrive. A check that hangs counts as failed anyway.
+        given = _kept_connection.settings_dict
+        if "connect_timeout" in given["OPTIONS"]:
+            _kept_connection.settings_dict = {**given, "OPTIONS": {**given["OPTIONS"], "connect_timeout": 10}}
         _kept_connection.inc_thread_sharing()  # each probe is a new thread, and there is one at a time
     return _kept_connection
 

@@ -20,7 +20,7 @@ if ON_A_NODE:
         "OPTIONS": {
             "sslmode": os.environ["DATABASE_SSLMODE"],
             "sslrootcert": os.environ["DATABASE_SSLROOTCERT"],
-            "connect_timeout": 2,  # seconds
+            "connect_timeout": 10,  # seconds; connections wait during a switchover
             "tcp_user_timeout": 3000,  # milliseconds; a primary that lost power does not answer
         },
     }
