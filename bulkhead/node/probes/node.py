@@ -35,6 +35,8 @@ Settings = dict[str, Any]
 LIMIT_SECONDS = 2.5  # for screens; an operation that acts on the answer sets a longer "limit_seconds"
 # The management API answers in tens of milliseconds, or hangs on a frozen broker. metrics() is the fallback.
 MANAGEMENT_SHARE = 0.4
+NO_ALARMS = threading.Event()  # set by members(), usually within MEMBERS_SECONDS
+MEMBERS_SECONDS = 0.3
 LEDGER = "/bulkhead/ledger/"
 LEDGER_PAGE = 100  # entries
 # Usage samples of each file system. They are in memory, so a full disk does not affect them.
@@ -291,6 +293,8 @@ def manage(settings: Settings, path: str) -> Any:
 def members(settings: Settings) -> list[dict[str, Any]]:
     wanted = "name,running,being_drained,mem_alarm,disk_free_alarm,mem_used,mem_limit"
     found: list[dict[str, Any]] = manage(settings, f"nodes?columns={wanted}")
+    if all(node.get("mem_alarm") is node.get("disk_free_alarm") is False for node in found):
+        NO_ALARMS.set()
     return found
 
 
@@ -328,7 +332,8 @@ def metrics(settings: Settings) -> dict[str, Any]:
     found: dict[str, dict[str, int]] = {}
     for what, name, value in re.findall(line, detailed, re.MULTILINE):
         found.setdefault(name, {})[what] = int(value)
-    everything = fetch(settings, 15691, "/metrics").decode()
+    # All metrics cost a broker more than the other parts together, and only the alarms are needed.
+    everything = "" if NO_ALARMS.wait(MEMBERS_SECONDS) else fetch(settings, 15691, "/metrics").decode()
     alarm = r"^rabbitmq_alarms_(memory|free_disk)\w* 1$"
     return {"queues": found, "alarms": re.findall(alarm, everything, re.MULTILINE)}
 
