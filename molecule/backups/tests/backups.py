@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache, partial
@@ -37,6 +38,12 @@ connections = Connections()
 
 def on_node(host: str, command: str) -> str:
     return str(testinfra.get_host(f"ansible://{host}").check_output(command)).strip()
+
+
+def bulkhead(*words: str) -> str:
+    done = subprocess.run(["bulkhead", *words, "--yes"], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
 
 
 def podman(action: str, host: str) -> None:

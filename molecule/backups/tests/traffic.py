@@ -67,7 +67,7 @@ def measure(address: str, seconds: int) -> Speed:
 
 @contextmanager
 def writing(run: str) -> Iterator[Rows]:
-    """A client inserts numbered rows through the load balancers."""
+    """A client inserts numbered rows through the load balancers, each on a new connection."""
     variables, name = environment().variables, environment().application["name"]
     superuser(
         leader(),
@@ -78,7 +78,9 @@ def writing(run: str) -> Iterator[Rows]:
         "hosts": [INTERNAL],
         "authority": variables["pki_ca_certificate"],
         "connection": {"dbname": name, "user": name, "password": variables["postgres_application_password"]},
-        "pause": 0.005,
+        "pause": 0.02,
+        "patience": 30,
+        "connection_per_row": True,
     }
     with written(Rows(run), REPOSITORY, settings) as rows:
         yield rows

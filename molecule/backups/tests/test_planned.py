@@ -1,0 +1,41 @@
+"""Planned work on the databases, while a client writes through the load balancers."""
+
+import traffic
+from backups import MEMBERS, bulkhead, connections, converge, environment, leader, superuser, wait_until_whole
+
+from bulkhead.cluster.haproxy import RuntimeApi
+from bulkhead.operations.databases.hold import hold
+from tests.scenario import wait_until
+
+
+def numbers():
+    return superuser(leader(), "SELECT number FROM numbers", database="forge")
+
+
+def test_a_switchover_refuses_no_write():
+    wait_until_whole()
+    old = leader()
+    with traffic.writing("switchover") as rows:
+        bulkhead("db.switchover")
+    assert leader() != old
+    assert rows.errors == ""
+    assert rows.lacking(numbers()) == set()
+
+
+def test_a_hold_ends_without_its_controller():
+    with traffic.writing("hold") as rows:
+        for host in environment().hosts("load_balancers"):
+            RuntimeApi(connections).commands(host, hold("connections", 6))
+        before = len(numbers().split())
+        wait_until(lambda: len(numbers().split()) > before + 1, 30, "the client writes again")
+    assert rows.longest_gap > 4
+    assert rows.errors == ""
+
+
+def test_members_take_more_memory_and_lose_no_row():
+    wait_until_whole()
+    with traffic.writing("memory") as rows:
+        done = converge("--tags", "postgres", "--extra-vars", '{"node_memory_megabytes": 1024}')
+    assert done.returncode == 0, done.stdout[-4000:]
+    assert {superuser(member, "SHOW shared_buffers") for member in MEMBERS} == {"256MB"}
+    assert rows.lacking(numbers()) == set()
