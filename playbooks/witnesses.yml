@@ -1,6 +1,6 @@
 ---
 # Hosts of other tiers that relay the owners of addresses between load balancers.
-- name: Witnesses of who owns an address
+- name: Witnesses of the addresses' owners
   hosts: witnesses
   gather_facts: false
   tasks:

@@ -13,10 +13,12 @@ from bulkhead.errors import CancelledError, FailedError, RefusedError
 from bulkhead.operations.base import Operation
 from bulkhead.operations.databases.members import STATUS, Members, RealMembers, cluster_of, require
 from bulkhead.status.units import byte_count, duration
+from bulkhead.terminal.screen import clock
 
 START = "systemctl start --no-block postgres-backup@{kind}.service"
 START_SECONDS = 30.0
-POLL_SECONDS = 2.0
+POLL_SECONDS = 5.0
+PROGRESS_SECONDS = 30
 
 Labels = Mapping[str, str]  # the last backup in each repository
 
@@ -53,11 +55,14 @@ def begin(operation: Operation, members: Members, kind: str) -> Labels | None:
 
 def follow(operation: Operation, members: Members, before: Labels) -> None:
     """Waits for the end of the backup."""
-    began = time.monotonic()
+    began = reported = time.monotonic()
     found: tuple[backups.Repository, ...] = ()
 
     def has_ended() -> bool:
-        nonlocal found
+        nonlocal found, reported
+        if time.monotonic() - reported >= PROGRESS_SECONDS:
+            reported = time.monotonic()
+            operation.say(f"{clock(reported - began)}  the backup runs")
         _, found = _leader(members)
         labels = _labels(found)
         return bool(found) and all(

@@ -20,8 +20,8 @@ from bulkhead.status import facts
 from bulkhead.status.facts import Node
 
 STATUS = "See the problem: bulkhead status"
-# Patroni leads the other standbys to a new primary only after 2 s, and commits wait for one of them. This makes
-# the same change at once. It leaves a file alone that Patroni has begun to write.
+# Patroni leads the other standbys to a new primary only after 2 s, and commits wait for one of them. This
+# makes the same change at once. It leaves a file alone that Patroni has begun to write.
 FOLLOW = """set -e; umask 077
 cd "$(sed -n 's/^  data_dir: //p' /etc/patroni/config.yml)"
 change() {

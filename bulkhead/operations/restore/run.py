@@ -166,8 +166,8 @@ def _restore(operation: Operation, databases: Databases, planned: RestorePlan, j
     if not journal.progress.has(history.RESTORED):
         found = databases.restore(planned, steps.note)
         journal(history.RESTORED, host=planned.host, **_result(found))
-        steps.note(f"reached: the last change is of {found.get('last_commit', 'the backup')},")
-        steps.note(f"         and the next one, of {found['next_commit']}, is left out")
+        steps.note(f"reached: the last change is from {found.get('last_commit', 'the backup')},")
+        steps.note(f"         and the next one, from {found['next_commit']}, is left out")
 
     steps.step("lead with the restored data", host=planned.host)
     if not journal.progress.has(history.LEADS):
