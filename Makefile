@@ -7,11 +7,12 @@ SHELL := /bin/bash
 LAB := scripts/with-environment lab
 # The longest first. keepalived has the shortest timeouts, so it runs late, when only short scenarios are left. The
 # cluster scenario runs alone, because its thirteen nodes need both cores.
-SCENARIOS := nfs_server celery rabbitmq postgres restore gunicorn haproxy project etcd keepalived pki base
-# Only in `make prove`: further scenarios with NFS, whose nodes need their own kernels, commands on worker hosts, the
-# cache, backups, the move of a database, connection pooling, and addresses and disks in an emulated cloud.
-LONG_SCENARIOS := pgbouncer cloud nfs_client repository_ssh processes valkey backups cloud_addresses database_import \
-    volume_backups
+SCENARIOS := nfs_server postgres restore gunicorn haproxy project etcd keepalived pki base
+# Only in `make prove`: faults of workers and brokers (the cluster verifies both roles), further scenarios with NFS,
+# whose nodes need their own kernels, commands on worker hosts, the cache, backups, the move of a database,
+# connection pooling, and addresses and disks in an emulated cloud.
+LONG_SCENARIOS := celery rabbitmq pgbouncer cloud nfs_client repository_ssh processes valkey cloud_addresses \
+    database_import volume_backups
 
 .PHONY: help
 help: ## List the targets
@@ -60,6 +61,7 @@ prove: env image ## Run all scenarios with their long tests
 	ANSIBLE_STRATEGY=linear scripts/scenarios cluster
 	scripts/upgrade
 	scripts/scenarios storage
+	scripts/scenarios backups
 	scripts/scenarios $(LONG_SCENARIOS) $(SCENARIOS)
 
 .PHONY: docs

@@ -22,6 +22,7 @@ def test_an_evacuation_that_is_killed_goes_on_when_it_is_typed_again(
     )
 
 
+@only_long  # the forge's own tests kill pushes
 def test_a_server_that_dies_in_mid_push_leaves_a_repository_that_takes_pushes(
     forge: Forge, nodes: Nodes, alice: Person
 ) -> None:

@@ -223,7 +223,7 @@ PLACES = {
     "the scheduler moves": r"\[\d+/\d+\].*switch the scheduler",
     "proving": r"\[\d+/\d+\].*from outside",
 }
-IN_TURN = ("migrating", "switching", "the scheduler moves")  # in the short form
+IN_TURN = ("migrating", "switching")  # in the short form
 
 
 def test_killed_in_step_after_step_of_one_deploy(cluster: Cluster, load: Load) -> None:
@@ -341,6 +341,7 @@ def test_with_a_single_server_nothing_is_lost_either(cluster: Cluster, load: Loa
     cluster.require_whole(after)
 
 
+@only_long  # unit tests have the lock and Ctrl-C
 @pytest.mark.usefixtures("requests_only")
 def test_two_at_once_and_ctrl_c_twice(cluster: Cluster, load: Load) -> None:
     before, after = cluster.release(), cluster.other()

@@ -367,6 +367,7 @@ def test_who_hears_nobody_gives_its_addresses_up(
     assert owners.both_seconds(address.name) < BOTH_SECONDS, owners.told(began)
 
 
+@only_long
 def test_busy_load_balancers_keep_their_addresses(owners: Owners, balancers: list[str]) -> None:
     """Runs two busy loops per core on both load balancers. No address may move."""
     loops = shlex.quote("for n in $(seq $((2 * $(nproc)))); do while :; do :; done & done; wait")
@@ -399,6 +400,7 @@ def test_who_reaches_no_application_server_keeps_its_addresses_until_they_are_mo
         assert answers(outside, address.address, "/readyz")
 
 
+@only_long  # the scenario `haproxy` has a flood
 def test_a_flood_of_connections_moves_nothing(
     inventory: Inventory, loads: Callable[[], Load], owners: Owners
 ) -> None:
@@ -431,6 +433,7 @@ def full(host: str) -> Iterator[None]:
         on_node(host, f"{each} sudo rm -f $place/full; sudo mount -o remount,size=50% $place; done")
 
 
+@only_long
 def test_a_full_disk_moves_nothing(inventory: Inventory, loads: Callable[[], Load], owners: Owners) -> None:
     victim = str(public(inventory)[0].owner)
     with loads() as load, owners:

@@ -65,6 +65,7 @@ def test_the_addresses_answer_with_any_one_node_lost(
     assert name in status.stdout, "status has to name the node that is lost"
 
 
+@only_long  # test_bulk_load.py ends all connections too
 def test_a_lost_database_connection_costs_no_reader_an_answer(
     inventory: Any, public_addresses: Any, fab_well: Any
 ) -> None:

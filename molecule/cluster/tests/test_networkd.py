@@ -7,12 +7,13 @@ from watching import Owners
 
 from bulkhead.config.inventory import Inventory
 from bulkhead.operations.drills.lab import Nodes
-from tests.scenario import stays, wait_until
+from tests.scenario import only_long, stays, wait_until
 
 BEGIN_SECONDS = 10
 LASTS_SECONDS = 3  # time to check stability: several times as long as an election
 
 
+@only_long  # the scenario `keepalived` restarts networkd
 def test_a_restart_of_networkd_is_noticed_by_nobody(inventory: Inventory, nodes: Nodes, token: str) -> None:
     address = next(each for each in inventory.virtual_addresses if each.kind == "public")
     processes = {host.name: nodes.process(host.name) for host in inventory.hosts("load_balancers")}

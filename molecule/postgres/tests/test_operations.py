@@ -23,6 +23,7 @@ def bulkhead(*words: str) -> str:
     return done.stdout
 
 
+@only_long  # the cluster has a switchover
 def test_a_switchover_loses_no_row() -> None:
     wait_until_whole()
     old = leader()
