@@ -3,18 +3,29 @@
 from __future__ import annotations
 
 import json
+import threading
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 from bulkhead.cluster.connections import cluster
 from bulkhead.status.facts import gather
-from bulkhead.status.render import render
-from bulkhead.status.view import View, view
 from bulkhead.terminal import screen
+
+if TYPE_CHECKING:
+    from bulkhead.status.view import View
 
 
 def see() -> View:
     """The current state of the cluster."""
     with cluster() as (inventory, connections):
-        return view(inventory, gather(inventory, connections))
+        # The rest of this package loads while the hosts work.
+        loading = threading.Thread(target=import_module, args=("bulkhead.status.render",))
+        loading.start()
+        facts = gather(inventory, connections)
+    loading.join()
+    from bulkhead.status.view import view
+
+    return view(inventory, facts)
 
 
 def run(*, as_json: bool = False) -> int:
@@ -23,5 +34,7 @@ def run(*, as_json: bool = False) -> int:
     if as_json:
         print(json.dumps(seen.data(), indent=2))
     else:
+        from bulkhead.status.render import render
+
         render(seen, screen.console())
     return seen.exit_code

@@ -36,7 +36,7 @@ def ask(inventory: Inventory, address: VirtualAddress) -> Answer:
     host = health.host_header(name)
     began = time.monotonic()
     try:
-        connection = Connection(address.address, name, client_context(inventory))
+        connection = _connected(inventory, address.address, name)
         connection.request("GET", path, headers={"Host": host, "User-Agent": "bulkhead-status"})
         answer = connection.getresponse()
         code: int | None = answer.status
@@ -46,6 +46,17 @@ def ask(inventory: Inventory, address: VirtualAddress) -> Answer:
     except (OSError, http.client.HTTPException) as error:
         code, problem = None, _words(error)
     return Answer(code, round((time.monotonic() - began) * 1000), problem, stated)
+
+
+def _connected(inventory: Inventory, address: str, name: str) -> Connection:
+    """Tries the system's directory of CAs first. Reading its bundle takes longer than the request."""
+    directory = ssl.get_default_verify_paths().capath
+    connection = Connection(address, name, client_context(inventory, directory))
+    try:
+        connection.connect()
+    except ssl.SSLCertVerificationError:
+        return Connection(address, name, client_context(inventory))
+    return connection
 
 
 def public_name(inventory: Inventory, address: str) -> str:
@@ -61,9 +72,9 @@ def has_ready_path(inventory: Inventory) -> bool:
     return bool((inventory.application.get("health") or {}).get("ready"))
 
 
-def client_context(inventory: Inventory) -> ssl.SSLContext:
+def client_context(inventory: Inventory, ca_directory: str | None = None) -> ssl.SSLContext:
     """Trusts the system's CAs and the cluster's own CA, or the CA in the file that BULKHEAD_CA names."""
-    context = ssl.create_default_context()
+    context = ssl.create_default_context(capath=ca_directory)
     file = os.environ.get("BULKHEAD_CA")
     authority = Path(file).read_text() if file else inventory.variables.get("pki_ca_certificate")
     if isinstance(authority, str) and "BEGIN CERTIFICATE" in authority:

@@ -3,6 +3,7 @@
 import http.client
 import http.server
 import json
+import ssl
 import threading
 from collections.abc import Iterator
 from typing import Any
@@ -55,8 +56,8 @@ def api(monkeypatch: pytest.MonkeyPatch) -> Iterator[type[Api]]:
     def plain(host: str, _port: int, timeout: float, context: Context) -> http.client.HTTPConnection:
         return http.client.HTTPConnection(host, server.server_port, timeout=timeout)
 
-    monkeypatch.setattr(node.ssl, "create_default_context", lambda **_options: Context())
-    monkeypatch.setattr(node.http.client, "HTTPSConnection", plain)
+    monkeypatch.setattr(ssl, "create_default_context", lambda **_options: Context())
+    monkeypatch.setattr(http.client, "HTTPSConnection", plain)
     yield One
     server.shutdown()
     server.server_close()

@@ -12,12 +12,19 @@ from pathlib import Path
 
 NODE = Path(__file__).parents[1]
 IMPORTS = re.compile(r"^\s*from bulkhead\.node\.(\w+) import", re.MULTILINE)
-# Python looks here first, and then asks for no parent package.
-MODULE = """\
-_module = __import__("types").ModuleType({name!r})
-__import__("sys").modules[{name!r}] = _module
-exec(compile({text!r}, {name!r}, "exec"), _module.__dict__)
+# Python looks in sys.modules first, and then asks for no parent package. A module runs at its first use.
+LOADER = """\
+def _define(name, text):
+    module = __import__("sys").modules[name] = __import__("types").ModuleType(name)
+    def load(attribute):
+        if attribute.startswith("__"):
+            raise AttributeError(attribute)
+        del module.__getattr__
+        exec(compile(text, name, "exec"), vars(module))
+        return getattr(module, attribute)
+    module.__getattr__ = load
 """
+MODULE = "_define({name!r}, {text!r})"
 
 
 def source(name: str) -> str:
@@ -33,7 +40,7 @@ def with_secrets(name: str, secrets: Mapping[str, object], *more: str) -> str:
 @functools.cache
 def _joined(names: tuple[str, ...]) -> str:
     programs = [(NODE / "probes" / f"{name}.py").read_text() for name in names]
-    return "\n\n".join([*_modules(programs, set()), *programs])
+    return "\n\n".join([LOADER, *_modules(programs, set()), *programs])
 
 
 def _modules(texts: Iterable[str], known: set[str]) -> list[str]:

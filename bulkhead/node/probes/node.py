@@ -7,17 +7,17 @@ The argument is JSON: {"parts": [names], "node_address": "...", "services": [uni
 JSON: {"parts": {name: what was found}, "errors": {name: why it is not known}, "late": {name: seconds}}, and
 "late" names those of the errors that are only a missing answer. Parts run at once and are given up together
 after LIMIT_SECONDS, so that one that hangs hides nothing else.
+
+Parts import HTTP and TLS themselves: that is a third of the start, and many hosts need neither.
 """
 
 import base64
 import glob
-import http.client
 import json
 import os
 import pathlib
 import queue
 import re
-import ssl
 import subprocess
 import sys
 import threading
@@ -25,7 +25,6 @@ import time
 import urllib.parse
 from typing import Any
 
-from bulkhead.node.etcd_gateway import Gateway, decode, encode, end_of
 from bulkhead.node.files import replace
 from bulkhead.node.haproxy_socket import ADMIN_SOCKET
 from bulkhead.node.haproxy_socket import ask as ask_haproxy
@@ -80,14 +79,18 @@ def addresses(_settings: Settings) -> list[str]:
 
 def units(settings: Settings) -> dict[str, Any]:
     """Failed units of the whole host, and the state of the services that it should run."""
-    failed = json.loads(output("systemctl", "list-units", "--failed", "--output=json"))
-    wanted = settings["services"]
-    shown = output("systemctl", "show", "--property=LoadState,ActiveState", *wanted) if wanted else ""
-    found = [dict(line.split("=", 1) for line in block.splitlines()) for block in shown.split("\n\n")]
-    states = [
-        "not installed" if one.get("LoadState") == "not-found" else one.get("ActiveState") for one in found
-    ]
-    return {"failed": [unit["unit"] for unit in failed], "services": dict(zip(wanted, states, strict=False))}
+    listed = json.loads(output("systemctl", "list-units", "--state=failed,running", "--output=json"))
+    states = {unit["unit"]: unit["active"] for unit in listed}
+    return {
+        "failed": [unit for unit, state in states.items() if state == "failed"],
+        "services": {unit: states.get(unit) or state_of(unit) for unit in settings["services"]},
+    }
+
+
+def state_of(unit: str) -> str:
+    shown = output("systemctl", "show", "--property=LoadState,ActiveState", unit)
+    properties = dict(line.split("=", 1) for line in shown.splitlines())
+    return "not installed" if properties["LoadState"] == "not-found" else properties["ActiveState"]
 
 
 def disks(settings: Settings) -> list[dict[str, Any]]:
@@ -147,6 +150,8 @@ def haproxy(_settings: Settings) -> dict[str, str]:
 
 def alive(_settings: Settings) -> int:
     """Repeats keepalived's check that HAProxy answers. Returns the HTTP status."""
+    import http.client
+
     connection = http.client.HTTPConnection("127.0.0.1", 8405, timeout=LIMIT_SECONDS)
     connection.request("GET", "/alive")
     return connection.getresponse().status
@@ -182,6 +187,9 @@ def fetch(
     share: float = 1.0,
 ) -> bytes:
     """An answer from a service of this node, asked with the node's own certificate."""
+    import http.client
+    import ssl
+
     context = ssl.create_default_context(cafile=PKI + "ca.crt")
     context.load_cert_chain(PKI + "node.crt", PKI + "node.key")
     limit = LIMIT_SECONDS * share
@@ -228,15 +236,20 @@ def volume_backups(_settings: Settings) -> dict[str, Any] | None:
 
 
 def etcd(settings: Settings) -> dict[str, Any]:
-    """Whether it is healthy, and whether it leads. Uses the metrics, because a member's status needs a login
-    since etcd 3.5.28."""
-    metrics = fetch(settings, 2381, "/metrics").decode()
-    leads = re.search(r"^etcd_server_is_leader 1$", metrics, re.MULTILINE) is not None
+    """Whether it is healthy, and whether it leads. From etcd 3.5.28 on, the status needs a login. The metrics
+    need none, but take longer."""
+    try:
+        member = ask(settings, 2379, "/v3/maintenance/status", "{}")
+        leads = member.get("leader") == member["header"]["member_id"]
+    except (LoginError, KeyError):
+        leads = "etcd_server_is_leader 1" in fetch(settings, 2381, "/metrics").decode().splitlines()
     return {"health": ask(settings, 2379, "/health"), "leads": leads}
 
 
 def operations(settings: Settings) -> dict[str, Any]:
     """The environment's lock, and its ledger from the last deploy or rollback on."""
+    from bulkhead.node.etcd_gateway import Gateway, decode, encode, end_of
+
     logins = settings["secrets"].get("etcd_operator_password")
     if not logins:
         raise RuntimeError("etcd_operator_password is not in the inventory: bulkhead secrets")
@@ -268,7 +281,7 @@ def release(_settings: Settings) -> Any:
     program = "/usr/local/lib/bulkhead/release"
     if not pathlib.Path(program).exists():
         raise RuntimeError("this host was never converged as an application server or a worker node")
-    return json.loads(output(program, "list"))
+    return json.loads(output(sys.executable, "-IS", program, "list"))
 
 
 def cache(_settings: Settings) -> Any:
