@@ -20,9 +20,7 @@ import ansible_mitogen.connection
 import ansible_mitogen.loaders
 import ansible_mitogen.module_finder
 import ansible_mitogen.strategy
-import mitogen.core
 import mitogen.master
-import mitogen.minify
 from ansible import constants
 from ansible._internal._task import TaskContext
 from ansible._internal._templating import _jinja_bits
@@ -113,12 +111,6 @@ def bytecode():
         return compile(source, path, mode)
 
     mitogen.master.compile = compiled
-
-
-def whole_sources():
-    """Mitogen removes comments and docstrings from its own modules at each start, to save some kilobytes for
-    each host. All hosts wait for that."""
-    mitogen.minify.minimize_source = mitogen.core.to_text
 
 
 def one_python():
@@ -317,7 +309,6 @@ PATCHES = (
     last_output,
     compile_once,
     bytecode,
-    whole_sources,
     one_python,
     group_vars_once,
     templates_once,
