@@ -22,6 +22,7 @@ An entry:
     keep        true: do not change an existing file
     secret      true: show the content in no diff and no log
     when        false: skip this entry
+    once        true: skip this entry if an earlier task of this run has written it on this host
     notify      handlers to notify if this entry changes; the task's own `notify` is for any change
 
 `changed_paths` in the result lists the changed paths.
@@ -32,6 +33,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from ansible import constants
 from ansible.errors import AnsibleActionFail, AnsibleError, AnsibleUndefinedVariable
@@ -41,7 +43,7 @@ from ansible.template import trust_as_template
 from bulkhead import FORMAT
 
 KINDS = ("directory", "absent", "template", "source", "content")
-HERE_ONLY = ("vars", "when", "notify")
+HERE_ONLY = ("vars", "when", "once", "notify")
 PASSED_ON = ("path", "owner", "group", "mode", "validate", "block", "without", "keep")
 NAMES = {*KINDS, *HERE_ONLY, *PASSED_ON, "secret"}
 
@@ -54,6 +56,9 @@ class ActionModule(ActionBase):
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         result: dict[str, Any] = super().run(tmp, task_vars)
         entries = [entry for entry in _entries(self._task.args.get("files")) if entry.get("when", True)]
+        record = self._record(task_vars or {})
+        written = set(record.read_text().splitlines() if record.exists() else ())
+        entries = [entry for entry in entries if not (entry.get("once") and entry["path"] in written)]
         files = [self._file(entry, task_vars or {}) for entry in entries]
         # Ansible would log the files' contents on the host, and recognizes no secret of several lines there.
         variables = {**(task_vars or {}), "ansible_no_target_syslog": True}
@@ -62,6 +67,9 @@ class ActionModule(ActionBase):
                 "node_files", module_args={"files": files, "format": FORMAT}, task_vars=variables
             )
         )
+        once = {entry["path"] for entry in entries if entry.get("once")}
+        if once and not result.get("failed"):
+            record.write_text("\n".join(written | once))
         # Ansible notifies the task's handlers after the task, so those of changed entries are added here.
         changed = set(result.get("changed_paths", ()))
         handlers = [
@@ -70,6 +78,11 @@ class ActionModule(ActionBase):
         if handlers:
             self._task.notify = list(dict.fromkeys([*(self._task.notify or []), *handlers]))
         return result
+
+    def _record(self, task_vars: Mapping[str, Any]) -> Path:
+        """The file with the paths that were written `once`. Ansible removes it at the end of the run."""
+        host = self._task.delegate_to or task_vars.get("inventory_hostname")
+        return Path(constants.DEFAULT_LOCAL_TMP) / f"bulkhead-once-{quote(str(host), safe='')}"
 
     def _file(self, entry: Mapping[str, Any], task_vars: Mapping[str, Any]) -> dict[str, Any]:
         """The entry for the module: with its content, and without the fields for the controller."""
@@ -134,7 +147,7 @@ def _refuse_misfits(entry: Any) -> None:
     unknown = sorted(set(entry) - NAMES)
     if unknown:
         raise AnsibleActionFail(f"{path}: unknown fields {', '.join(unknown)}; see bulkhead_files.py")
-    for name in ("directory", "absent", "keep", "secret", "when"):
+    for name in ("directory", "absent", "keep", "secret", "when", "once"):
         if not isinstance(entry.get(name, False), bool):
             raise AnsibleActionFail(f"{path}: {name} must be true or false, not {entry[name]!r}")
     kinds = [name for name in KINDS if entry.get(name, False) is not False]

@@ -43,7 +43,12 @@ def node_programs(names: Sequence[str] | Mapping[str, Any]) -> list[dict[str, An
         # Ahead of any other package of this name: an application may have Bulkhead among its own.
         {"path": f"{PROGRAMS}/python/bulkhead/__init__.py", "content": "", "mode": "0644"},
         *(
-            {"path": f"{PROGRAMS}/python/{PACKAGE}/{name}", "source": str(SOURCES / name), "mode": "0644"}
+            {
+                "path": f"{PROGRAMS}/python/{PACKAGE}/{name}",
+                "source": str(SOURCES / name),
+                "mode": "0644",
+                "once": True,
+            }
             for name in modules()
         ),
         *(

@@ -7,5 +7,5 @@
     enabled: true
     state: "{{ 'started' if __base_may_set_clock else omit }}"
   when: >-
-    not __base_has_other_time_daemon
+    not __base_has_other_time_daemon and not __base_clock_is_set_up
     and not (ansible_check_mode and __base_install is changed)

@@ -24,12 +24,17 @@ __base_look: |
   test -e {{ __base_hosts_template }} && echo hosts-template
   dpkg-query --show --showformat='${db:Status-Status} ${Package} ${Provides}\n' \
     | grep '^installed .*time-daemon' | grep -qv ' systemd-timesyncd ' && echo other-time-daemon
+  test -e /etc/systemd/system/sysinit.target.wants/systemd-timesyncd.service && echo timesyncd-enabled
+  systemctl --quiet is-active systemd-timesyncd.service && echo timesyncd-runs
   true
 
 # Facts from preflight.
 __base_own_kernel_settings: "{{ 'own-kernel-settings' in __base_host.stdout_lines }}"
 __base_may_set_clock: "{{ 'own-clock' in __base_host.stdout_lines }}"
 __base_has_other_time_daemon: "{{ 'other-time-daemon' in __base_host.stdout_lines }}"
+__base_clock_is_set_up: >-
+  {{ 'timesyncd-enabled' in __base_host.stdout_lines
+     and ('timesyncd-runs' in __base_host.stdout_lines or not __base_may_set_clock) }}
 
 # With `manage_etc_hosts: true`, cloud-init writes /etc/hosts from this template at each boot.
 __base_hosts_template: /etc/cloud/templates/hosts.debian.tmpl
