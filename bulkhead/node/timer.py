@@ -42,7 +42,7 @@ def main(arguments: list[str]) -> int:
     # systemd has resolved the link to the current release when it entered the directory.
     release = pathlib.Path.cwd().parent
     os.environ["RELEASE_ID"] = release.name
-    os.environ["PATH"] = f"{release}/venv/bin:/usr/bin:/bin"
+    os.environ["PATH"] = f"{release}/venv/bin:/usr/local/bin:/usr/bin:/bin"
     return Run(entry, Members(os.environ)).run()
 
 
