@@ -49,7 +49,7 @@
   when: item.login | default(item.owner) != item.owner
   no_log: true
 
-# Their sessions begin with SET ROLE, so that tables belong to the owner, whoever creates them.
+# Their sessions begin with SET ROLE, so that new tables always belong to the owner.
 - name: Let the other logins act as the owner
   community.postgresql.postgresql_user:
     login_unix_socket: /run/postgresql
