@@ -135,7 +135,7 @@ def test_the_first_healthy_member_is_taken(member: str, certificate: Path, tmp_p
 
 def run_probe(member: str, password: str, *calls: Any) -> None:
     address = member.partition(":")[0]
-    probe.main({"password": password, "request": json.dumps({"node_address": address, "calls": calls})})
+    probe.main({"passwords": [password], "request": json.dumps({"node_address": address, "calls": calls})})
 
 
 @pytest.fixture

@@ -12,6 +12,7 @@ Parts import HTTP and TLS themselves: that is a third of the start, and many hos
 """
 
 import base64
+import functools
 import glob
 import json
 import os
@@ -43,6 +44,7 @@ LOOKS = pathlib.Path("/run/bulkhead/disks")
 LOOKS_APART_SECONDS = 600
 LOOKS_KEPT_SECONDS = 86400
 PKI = "/etc/bulkhead/pki/"
+TLS_LOCK = threading.Lock()  # so that parts share one context
 HOLD = pathlib.Path("/run/keepalived/hold")
 # The fields to request for each queue.
 COLUMNS = (
@@ -178,6 +180,15 @@ def marked(room: pathlib.Path) -> list[str]:
     return [file.name for file in files if file.read_text().strip() not in ("", "0")]
 
 
+@functools.cache
+def tls_context() -> Any:
+    import ssl
+
+    context = ssl.create_default_context(cafile=PKI + "ca.crt")
+    context.load_cert_chain(PKI + "node.crt", PKI + "node.key")
+    return context
+
+
 def fetch(
     settings: Settings,
     port: int,
@@ -188,10 +199,9 @@ def fetch(
 ) -> bytes:
     """An answer from a service of this node, asked with the node's own certificate."""
     import http.client
-    import ssl
 
-    context = ssl.create_default_context(cafile=PKI + "ca.crt")
-    context.load_cert_chain(PKI + "node.crt", PKI + "node.key")
+    with TLS_LOCK:
+        context = tls_context()
     limit = LIMIT_SECONDS * share
     connection = http.client.HTTPSConnection(settings["node_address"], port, timeout=limit, context=context)
     try:
