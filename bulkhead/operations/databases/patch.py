@@ -63,8 +63,7 @@ def run(operation: Operation, members: Members, host: str | None = None, *, rebo
     )
     if leader in hosts:
         operation.say(
-            f"{leader} is the primary. Before its turn a standby takes over: requests wait for about "
-            f"{switchover.PAUSE_SECONDS} s."
+            f"{leader} is the primary. Before its turn a standby takes over: requests wait for a few seconds."
         )
     if not operation.is_wanted("Begin?"):
         return

@@ -21,7 +21,6 @@ from bulkhead.status.database import LAG_LIMIT_BYTES
 from bulkhead.status.units import byte_count
 from bulkhead.terminal import screen
 
-PAUSE_SECONDS = 3  # measured under load
 # The old leader first writes a checkpoint, which takes long with large buffers. Writes continue meanwhile.
 HAND_OVER_SECONDS = 300.0
 WRITE_SECONDS = 30.0
@@ -85,8 +84,7 @@ def run(operation: Operation, members: Members, host: str | None = None) -> None
         f"{planned.candidate} takes over from {planned.leader}. It is {byte_count(planned.lag_bytes)} behind."
     )
     operation.say(
-        f"Requests and new connections wait for about {PAUSE_SECONDS} s. "
-        f"Open connections to {planned.leader} end."
+        f"Requests and new connections wait for a few seconds. Open connections to {planned.leader} end."
     )
     if not operation.is_wanted("Switch over?"):
         return
