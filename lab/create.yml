@@ -19,7 +19,7 @@
     # Evaluated on each use.
     lab_network_found: >-
       {{ lookup('ansible.builtin.pipe', 'podman network ls --format json') | from_json
-         | selectattr('name', 'equalto', lab_name) }}
+         | selectattr('name', 'match', lab_name ~ '([.][0-9]+)?$') }}
     lab_volumes_found: >-
       {{ lookup('ansible.builtin.pipe', 'podman volume ls --format json --filter label=bulkhead.state=' ~ lab_state)
          | from_json }}
@@ -147,16 +147,13 @@
 
     - name: Make the network
       ansible.builtin.command:
-        argv:
-          - podman
-          - network
-          - create
-          - --disable-dns
-          - --subnet={{ lab_network }}
-          - --label=bulkhead.state={{ lab_state }}
-          - "{{ lab_name }}"
+        argv: ["{{ playbook_dir }}/make-network", "{{ lab_name }}", "{{ lab_network }}", "{{ lab_state }}"]
       when: lab_network_found | length == 0
       changed_when: true
+
+    - name: Keep the network's name for the next plays
+      ansible.builtin.set_fact:
+        lab_network_name: "{{ lab_network_found[0].name }}"
 
     # Directories on this machine, owned by the application's user. Every node that runs the application mounts them.
     - name: Make the volumes that have no filer
@@ -218,7 +215,8 @@
           {{
             ['podman', 'create', '--name=' ~ lab_container, '--hostname=' ~ inventory_hostname,
              '--label=bulkhead.state=' ~ lab_state,
-             '--network=' ~ lab_name, '--ip=' ~ ansible_host, '--mac-address=' ~ lab_mac, '--no-hosts',
+             '--network=' ~ hostvars['localhost'].lab_network_name,
+             '--ip=' ~ ansible_host, '--mac-address=' ~ lab_mac, '--no-hosts',
              '--stop-timeout=10', '--cpu-shares=' ~ lab_cpu_shares | default(1024),
              '--volume=' ~ lab_state ~ '/nodes/' ~ inventory_hostname ~ ':/etc/ssh/ssh_host_ed25519_key:ro']
             + lab_volumes | map('regex_replace', '(.+)', '--volume=' ~ lab_name ~ '-\1:/srv/volumes/\1') | list
@@ -273,7 +271,7 @@
             [ "$(cat "$device/addr_assign_type")" -ne 3 ] || exit 0;
             address=$(cat "$device/address"); ip link set dev "$bridge" address "$address"; echo "kept $address"
           - sh
-          - "{{ lab_name }}"
+          - "{{ lab_network_name }}"
           - "{% raw %}{{.NetworkInterface}}{% endraw %}"
       register: lab_address
       changed_when: lab_address.stdout | length > 0

@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 from pathlib import Path
 
@@ -36,15 +37,33 @@ def test_this_machine_keeps_its_address_when_a_node_dies() -> None:
 
 def test_what_an_earlier_checkout_left_is_removed_and_its_names_are_free() -> None:
     """Simulates a test run that was killed with all its processes: podman still has its nodes."""
-    (network,) = json.loads(
-        podman("network", "ls", "--filter", f"label=bulkhead.state={STATE}", "--format", "json")
-    )
     own = podman("ps", "--quiet", "--filter", f"label=bulkhead.state={STATE}")
     gone = "label=bulkhead.state=/nowhere/.molecule/base"
-    podman("create", f"--{gone}", f"--name={network['name']}-left", "localhost/bulkhead-node:latest", "true")
+    podman("create", f"--{gone}", "--name=bulkhead-base-left", "localhost/bulkhead-node:latest", "true")
     done = subprocess.run(
         ["ansible-playbook", ROOT / "lab/create.yml"], cwd=ROOT, capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
     assert podman("ps", "--all", "--quiet", "--filter", gone) == ""
     assert podman("ps", "--quiet", "--filter", f"label=bulkhead.state={STATE}") == own
+
+
+def test_a_new_network_has_the_addresses_that_podman_did_not_release(tmp_path) -> None:
+    make = [ROOT / "lab/make-network", "bulkhead-leak", "198.18.250.0/24", tmp_path]
+    node = ["--ip=198.18.250.11", "localhost/bulkhead-node:latest"]
+
+    first = subprocess.check_output(make, text=True).strip()
+    old = podman("run", "--detach", f"--network={first}", *node, "sleep", "60")
+    # Without its monitor and its network's file, podman removes the node but cannot disconnect it.
+    os.kill(int(podman("inspect", "--format={{.State.ConmonPid}}", old)), signal.SIGKILL)
+    subprocess.run(
+        ["podman", f"--network-config-dir={tmp_path}", "rm", "--force", "--time=0", old], check=False
+    )
+    podman("network", "rm", first)
+    assert subprocess.check_output(["ip", "-oneline", "address", "show", "to", make[2]])
+
+    second = subprocess.check_output(make, text=True).strip()
+    try:
+        podman("run", "--rm", f"--network={second}", *node, "true")
+    finally:
+        podman("network", "rm", "--force", second)
