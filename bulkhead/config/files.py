@@ -84,5 +84,5 @@ class Media(Model):
 
     @property
     def root(self) -> str:
-        """MEDIA_ROOT. A volume may have repositories as well, so the files have a directory of their own."""
+        """MEDIA_ROOT. A volume may have repositories as well, so the files have a separate directory."""
         return self.path or f"{path_of(str(self.volume))}/media"

@@ -144,7 +144,7 @@ class Guard:
         if name not in self.since:
             return True
         mine = now - self.since[name]
-        # Both began in the same moment: the names decide, the same way on both sides.
+        # Both began at the same moment. Both sides then decide by name.
         lost = peer < self.node if abs(mine - theirs) < SUSPECT_SECONDS else theirs > mine
         if not lost:
             self.contested[name] = now + ANNOUNCE_SECONDS
@@ -313,7 +313,7 @@ class Marks:
         with contextlib.suppress(FileNotFoundError):
             stamp = MARK.stat().st_mtime_ns
             if stamp != self.stamp:
-                # A clock that was set back must not put it into the future.
+                # After the clock was set back, this time must not be in the future.
                 self.stamp, self.at = stamp, now() - max(0.0, time.time() - stamp / 1e9)
         return self.at
 

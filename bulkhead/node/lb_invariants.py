@@ -124,7 +124,7 @@ def metrics(
         ),
         (
             "bulkhead_load_balancer_configuration",
-            "Always 1; the digest of HAProxy's configuration is the same on load balancers that are alike.",
+            "Always 1. The label is a digest of HAProxy's configuration, equal on all load balancers.",
             [({"digest": digest}, 1)],
         ),
         ("bulkhead_load_balancer_broken", "Broken invariants; 0 is right.", [({}, broken)]),

@@ -125,7 +125,7 @@ def drain() -> None:
         drained = run("rabbitmq-upgrade", "--silent", "drain")
         if drained.returncode != 0:
             raise RefusedError(f"the broker was not restarted: it could not be drained: {last(drained)}")
-        # Drained members know of each other, so of two restarts that begin at once neither goes on.
+        # Drained members see each other, so two restarts that begin together both stop.
         seen = status()
         if seen is None or len(seen["drained"]) > 1:
             others = ", ".join(seen["drained"]) if seen else "rabbitmqctl gets no answer"

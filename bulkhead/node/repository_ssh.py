@@ -32,7 +32,7 @@ from typing import Any, NoReturn
 SETTINGS_FILE = "/etc/bulkhead/repository-ssh/settings.json"
 PROGRAM = "/usr/local/lib/bulkhead/repository-ssh"
 FINGERPRINT = re.compile(r"SHA256:[A-Za-z0-9+/]{43}")
-# As strict as it can be: this becomes a line of an authorized_keys file.
+# Strict, because this becomes a line of an authorized_keys file.
 ALGORITHM = re.compile(r"[a-z0-9@.-]{1,40}")
 BLOB = re.compile(r"[A-Za-z0-9+/]{40,8192}={0,2}")
 PROTOCOL = re.compile(r"[a-z0-9=.:-]{1,64}")

@@ -1,4 +1,4 @@
-"""Everything that can be known to be wrong before a host is touched. `check.py` runs it all.
+"""Checks that run before any host is changed. `check.py` runs them.
 
 Each module is a group of rules: functions from a Cluster (plain data) to a list of problems.
 """

@@ -106,7 +106,7 @@ def internal_names(cluster: Cluster, members: list[str], tier: str) -> Iterator[
         lacking = [
             host
             for host in members
-            # The operator chose the names in a certificate of their own.
+            # The operator chose the names in a certificate that they supplied.
             if not cluster.hosts[host].get("pki_certificate")
             and (host, "pki_alternative_names") not in cluster.broken
             and address not in map(str, cluster.hosts[host].get("pki_alternative_names") or [])

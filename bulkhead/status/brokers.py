@@ -86,7 +86,7 @@ def _judge_majority(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.Br
     stopped = [row for row in rows if row.state not in (RUNNING, "activating")]
     silent = (stopped or rows)[0]
     if cluster is None and all("members" in node.late for node in judge.nodes("brokers")):
-        return  # late answers are findings of their own
+        return  # late answers are separate findings
     if cluster is None and _workers_consume(judge):
         what = "no broker answers this command, but workers still receive jobs from them"
         judge.wrong(what, judge.on(silent.name, "uptime"))
@@ -164,7 +164,7 @@ def _judge_copies(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.Brok
             else judge.on(rows[0].name, "sudo rabbitmqctl cluster_status"),
         )
     behind = [queue for queue in cluster.queues or () if queue.has_majority and not queue.whole]
-    # While a broker is away that is the cause, and a finding already.
+    # A missing broker is the cause, and is reported already.
     if behind and all(row.well for row in rows):
         away = sorted({name for queue in behind for name in queue.members if name not in queue.online})
         judge.wrong(

@@ -72,7 +72,7 @@ def complete(
 ) -> None:
     """Runs the command to completion, even if the caller is gone."""
     words = f"{' '.join(command)} {of_release}"
-    # A migration that is cut off half-way is worse than one that nobody waits for: neither Ctrl-C nor a
+    # An interrupted migration is worse than an unattended one, so neither Ctrl-C nor a
     # closed terminal is passed on to it. Its deadline ends it.
     for number in (signal.SIGINT, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)

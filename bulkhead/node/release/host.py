@@ -112,7 +112,7 @@ def load() -> Node:
         settings = json.loads(pathlib.Path(SETTINGS_FILE).read_text())
     except FileNotFoundError:
         raise Refusal(
-            f"{SETTINGS_FILE} is not there: converge this host first (playbooks/site.yml)"
+            f"{SETTINGS_FILE} is missing. Converge this host first: bulkhead converge"
         ) from None
     files = sorted(pathlib.Path(SERVICES_DIRECTORY).glob("*.json"))
     return Node(settings, [json.loads(file.read_text()) for file in files])

@@ -34,7 +34,7 @@ def prune(node: Node, keep: int, spare_too: Collection[str] = ()) -> None:
 
 def in_use(node: Node) -> set[str]:
     """Releases that some process was started from, by its command line or environment. A session of git that
-    began before a switch runs the hooks of its own release until it ends."""
+    began before a switch runs the hooks of the old release until it ends."""
     words = b""
     for process in pathlib.Path("/proc").glob("[0-9]*"):
         for name in ("cmdline", "environ"):

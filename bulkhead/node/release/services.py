@@ -156,7 +156,7 @@ def wait_ready(services: Iterable[Service], release: str) -> None:
             elapsed = time.monotonic() - started
             deadline = service.start_deadline_seconds
             restarts = int(properties[unit]["NRestarts"])
-            # It ended by itself twice: waiting for the deadline would only take longer.
+            # It exited twice, so there is no need to wait for the deadline.
             if elapsed > deadline or restarts >= 2:
                 why = f"not ready within {deadline} s" if elapsed > deadline else f"it ended {restarts} times"
                 raise Refusal(

@@ -40,7 +40,7 @@ def switch(node: Node, release: str, sha256: str | None, later: Collection[str] 
     wanted = [service for service in node.wanted if service.kind not in later]
     if wanted:
         systemd.systemctl("start", "--no-block", *(service.unit(release) for service in wanted))
-    # Both start at a boot from here on; the one that `current` names is the one that takes requests.
+    # From now on both start at a boot. The one that `current` names takes the requests.
     systemd.start_at_boot(missing_at_boot(node, release, later))
     # An older release may lack a command that came later, and a rollback must succeed without it.
     is_newest = record["received"] >= max(node.received(other) for other in node.installed())

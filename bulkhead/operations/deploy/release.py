@@ -9,7 +9,7 @@ from pathlib import Path, PurePosixPath
 from bulkhead.cluster.connections import PARALLEL_HOSTS
 
 PROGRAM = "/usr/local/lib/bulkhead/release"  # installs and switches releases on nodes
-ARCHIVES = "/var/tmp"  # noqa: S108 - on nodes; put() writes under a name of its own and renames
+ARCHIVES = "/var/tmp"  # noqa: S108 - on nodes; put() writes under a temporary name and renames
 SLOWEST_BYTES_PER_SECOND = 1_000_000  # of this machine's line to all hosts together
 
 Say = Callable[[str], None]

@@ -178,7 +178,7 @@ def finish(
                 if ports:
                     counts.append(f"{move.address.name} {sum(ports.values())}")
                 continue
-            # The old owner first: its clients are told of the end while their packets still reach it.
+            # The old owner first: its clients see the close while their packets still reach it.
             _remove(partial(balancers.drop, move.owner, move.address.address), say)
             _remove(partial(balancers.end, move.wanted, move.address.address), say)
             del open_moves[name]

@@ -2,7 +2,7 @@
 galaxy_info:
   role_name: base
   author: Bulkhead
-  description: What every host has, whatever tier it is in.
+  description: Basic setup of every host.
   license: Apache-2.0
   min_ansible_version: "2.19"
   platforms:

@@ -7,7 +7,7 @@ builder_user: bulkhead-build
 # Archives, pip's cache and the user's home.
 builder_directory: /var/lib/bulkhead-build
 
-# A release is built where it will live on the nodes: an environment of Python knows its own path.
+# A release is built where it will live on the nodes: a Python environment contains its absolute path.
 builder_releases_directory: "/srv/{{ builder_application }}/releases"
 
 # Debian packages that the application names. Its build commands may load what it needs on every node.

@@ -2,7 +2,7 @@
 galaxy_info:
   role_name: builder
   author: Bulkhead
-  description: A host of the nodes' own platform on which releases are built.
+  description: A host that builds releases, with the same platform as the nodes.
   license: Apache-2.0
   min_ansible_version: "2.19"
   platforms:

@@ -6,7 +6,7 @@
     policy_rc_d: 101
   register: __pgbouncer_install
 
-# A user of its own: PostgreSQL lets this one log in as the databases' owners, and as nobody else (role postgres).
+# A separate user: PostgreSQL lets this one log in as the databases' owners, and as nobody else (role postgres).
 - name: Create PgBouncer's user, which can read the node's key
   ansible.builtin.user:
     name: pgbouncer

@@ -8,7 +8,7 @@
 # This host's address, as in the list of members.
 postgres_address: "{{ node_address }}"
 
-# `debian`: Debian's package. `pypi`: Patroni's release in files/patroni-requirements.txt, in an environment of its own.
+# `debian`: Debian's package. `pypi`: Patroni's release in files/patroni-requirements.txt, in a separate environment.
 # docs/databases.md has the faults that it fixes. A change restarts all members, one at a time.
 postgres_patroni: debian
 

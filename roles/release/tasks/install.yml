@@ -1,6 +1,6 @@
 ---
 # A release contains its Python environment. It needs Debian's Python and the application's packages from the node, and
-# libpq for a psycopg without a library of its own.
+# libpq, for a psycopg that does not bundle it.
 - name: Install packages for releases
   bulkhead_packages:
     name: "{{ ['ca-certificates', 'libpq5', 'python3', 'zstd'] + release_packages }}"

@@ -39,7 +39,7 @@ postgres_databases:
     limit: "{{ -1 if application.pooling | default('', true) else __postgres_clients.total }}"
     extensions: "{{ application.extensions | default([]) }}"
     # Clients come through HAProxy, which passes connections on in TCP mode: PostgreSQL sees the load balancer's
-    # address, not the client's. The clients' own are for the day the load balancers are being worked on.
+    # address, not the client's. The clients' addresses allow direct connections during work on the load balancers.
     client_addresses: >-
       {{ (groups[load_balancers_group] | default([]) + groups[app_servers_group] | default([])
           + groups[workers_group] | default([])) | node_servers(hostvars) | map(attribute='address') }}
