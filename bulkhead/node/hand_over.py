@@ -29,6 +29,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from bulkhead.node.errors import Refusal
+
 RULES = Path("/etc/keepalived/hand-over.nft")
 PEERS = Path("/etc/keepalived/hand-over.json")
 MEMBERS = Path("/etc/keepalived/address-guard.json")
@@ -65,17 +67,13 @@ SECONDS_LIMIT = 86_400
 NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 
-class Problem(Exception):
-    """One line for the operator."""
-
-
 def run(*command: str, given: str | None = None, check: bool = True) -> str:
     done = subprocess.run(
         command, input=given, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=False
     )
     if check and done.returncode:
         lines = done.stderr.strip().splitlines() or [f"code {done.returncode}"]
-        raise Problem(f"{' '.join(command)}: {lines[0]}")
+        raise Refusal(f"{' '.join(command)}: {lines[0]}")
     return done.stdout
 
 
@@ -97,7 +95,7 @@ def routes_of(address: str) -> int:
     """Number of the table whose default route is this peer, and the mark that leads to it."""
     known = [each["address"] for each in peers()]
     if address not in known:
-        raise Problem(f"{address} is not a peer of this node; its peers are {', '.join(known) or 'none'}")
+        raise Refusal(f"{address} is not a peer of this node; its peers are {', '.join(known) or 'none'}")
     return FIRST_ROUTES + known.index(address)
 
 
@@ -146,7 +144,7 @@ def lay() -> None:
         try:
             path.write_text(value)
         except OSError as error:
-            raise Problem(f"{path} is not {value}, and cannot be set here: {error.strerror}") from None
+            raise Refusal(f"{path} is not {value}, and cannot be set here: {error.strerror}") from None
     keep_addresses()
     for family in families():
         for each in peers():
@@ -444,18 +442,18 @@ def an_address(text: str) -> str:
     try:
         return str(ipaddress.ip_address(text))
     except ValueError:
-        raise Problem(f"{text!r} is not an IP address") from None
+        raise Refusal(f"{text!r} is not an IP address") from None
 
 
 def some_seconds(text: str) -> int:
     if not text.isdigit() or not 1 <= int(text) <= SECONDS_LIMIT:
-        raise Problem(f"{text!r} is not a number of seconds from 1 to {SECONDS_LIMIT}")
+        raise Refusal(f"{text!r} is not a number of seconds from 1 to {SECONDS_LIMIT}")
     return int(text)
 
 
 def a_name(text: str) -> str:
     if not NAME.fullmatch(text):
-        raise Problem(f"{text!r} is not the name of a virtual address")
+        raise Refusal(f"{text!r} is not the name of a virtual address")
     return text
 
 
@@ -480,7 +478,7 @@ def main(arguments: list[str]) -> int:
         return 2
     try:
         function(*(kind(text) for kind, text in zip(kinds, arguments[1:], strict=True)))
-    except (Problem, OSError, subprocess.TimeoutExpired, ValueError) as error:
+    except (Refusal, OSError, subprocess.TimeoutExpired, ValueError) as error:
         print(f"hand-over {' '.join(arguments)}: {error}", file=sys.stderr)
         return 1
     return 0

@@ -11,6 +11,7 @@ import ipaddress
 import sys
 from pathlib import Path
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace
 from bulkhead.node.haproxy_socket import ADMIN_SOCKET, LateError, NotRunningError, ask, locked
 
@@ -18,21 +19,17 @@ MAPS = Path("/etc/haproxy/maps")
 EXAMPLES = {"client": "203.0.113.0/24", "path": "/search/", "repository": "alice/huge"}
 
 
-class RefusedError(Exception):
-    """The request cannot be carried out. The text gives the reason and what to do."""
-
-
 def checked(kind: str, key: str) -> str:
-    """Return the key as it is written in the map, or raise RefusedError."""
+    """Return the key as it is written in the map, or raise Refusal."""
     if kind == "client":
         try:
             return str(ipaddress.ip_network(key, strict=False))
         except ValueError as error:
-            raise RefusedError(f"{key!r} is not an address or network. Example: {EXAMPLES[kind]}") from error
+            raise Refusal(f"{key!r} is not an address or network. Example: {EXAMPLES[kind]}") from error
     words = key.split()
     fits = key.startswith("/") if kind == "path" else key.count("/") == 1 and not key.startswith("/")
     if words != [key] or not key.isprintable() or key.startswith("#") or not fits:
-        raise RefusedError(f"{key!r} is not a {kind}. Example: {EXAMPLES[kind]}")
+        raise Refusal(f"{key!r} is not a {kind}. Example: {EXAMPLES[kind]}")
     return key
 
 
@@ -46,7 +43,7 @@ def command(text: str) -> str:
     """Run a command. Its answer is empty or names the new version of a map; anything else is an error."""
     answer = ask(ADMIN_SOCKET, text).strip()
     if answer and not answer.startswith("New version created:"):
-        raise RefusedError(f"HAProxy refused `{text}`: {answer}")
+        raise Refusal(f"HAProxy refused `{text}`: {answer}")
     return answer
 
 
@@ -65,13 +62,13 @@ def put(kind: str, entries: dict[str, str]) -> None:
         for key, status in entries.items():
             try:
                 command(f"add map @{version} {file} {escaped(key)} {status}")
-            except RefusedError as error:
+            except Refusal as error:
                 refused.append(str(error))
         command(f"commit map @{version} {file}")
     except NotRunningError as error:
         print(f"{error}. The switch is on disk and applies when HAProxy starts.", file=sys.stderr)
     if refused:
-        raise RefusedError(f"{'; '.join(refused)}. All other switches are in force.")
+        raise Refusal(f"{'; '.join(refused)}. All other switches are in force.")
 
 
 def show() -> None:
@@ -101,12 +98,12 @@ def main(arguments: list[str]) -> int:
                 if given.command == "add":
                     entries[key] = given.status
                 elif key not in entries:
-                    raise RefusedError(f"{given.kind} {key} is not blocked; see `haproxy-block list`.")
+                    raise Refusal(f"{given.kind} {key} is not blocked; see `haproxy-block list`.")
                 else:
                     del entries[key]
                 put(given.kind, entries)
         show()
-    except RefusedError as error:
+    except Refusal as error:
         print(f"haproxy-block: {error}", file=sys.stderr)
         return 2
     except LateError as error:

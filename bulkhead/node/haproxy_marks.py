@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace
 from bulkhead.node.haproxy_socket import (
     ADMIN_SOCKET,
@@ -74,10 +75,6 @@ DASHES = dict.fromkeys(["srv_addr", "srv_fqdn", "srvrecord", "srv_check_addr", "
 # If the other load balancer is dead, a start waits this long.
 PEER_CONNECT_SECONDS = 1.0
 PEER_ANSWER_SECONDS = 2.0
-
-
-class RefusedError(Exception):
-    """The request cannot be carried out. The text gives the reason and what to do."""
 
 
 def render(state: State) -> str:
@@ -171,7 +168,7 @@ def chosen(state: State, names: Iterable[str]) -> list[str]:
         matches = [known for known in state if known == name or known.split("/")[1] == name]
         if not matches:
             known = ", ".join(sorted(state)) or "none"
-            raise RefusedError(f"{name}: this load balancer has no such server. It has: {known}.")
+            raise Refusal(f"{name}: this load balancer has no such server. It has: {known}.")
         found += matches
     return list(dict.fromkeys(found))
 
@@ -234,7 +231,7 @@ def reload() -> None:
             print(f"{error}. It keeps the marks on disk.", file=sys.stderr)
         answer = ask(MASTER_SOCKET, "reload", seconds=60)
     if "Success=1" not in answer:
-        raise RefusedError(f"HAProxy did not load the new configuration and keeps the old one.\n{answer}")
+        raise Refusal(f"HAProxy did not load the new configuration and keeps the old one.\n{answer}")
 
 
 def change(mark: str, names: list[str]) -> None:
@@ -252,11 +249,11 @@ def change(mark: str, names: list[str]) -> None:
             picked = chosen(state, names)
             for name in picked:
                 if answer := ask(ADMIN_SOCKET, f"set server {name} state {mark}").strip():
-                    raise RefusedError(f"{name}: HAProxy refused {mark}: {answer}")
+                    raise Refusal(f"{name}: HAProxy refused {mark}: {answer}")
             state = parse(ask(ADMIN_SOCKET, "show servers state"))
             save(state)
             if missed := [name for name in picked if mark_of(state[name]) != mark]:
-                raise RefusedError(f"{', '.join(missed)}: HAProxy did not take the mark {mark}.")
+                raise Refusal(f"{', '.join(missed)}: HAProxy did not take the mark {mark}.")
     show(state)
 
 
@@ -315,7 +312,7 @@ def main(arguments: list[str]) -> int:
             change(given.command, given.servers)
         else:
             {"show": show_live, "start": start, "reload": reload}[given.command]()
-    except (RefusedError, LateError, NotRunningError) as error:
+    except (Refusal, LateError, NotRunningError) as error:
         print(f"haproxy-marks: {error}", file=sys.stderr)
         return 2
     except PermissionError as error:

@@ -6,8 +6,8 @@ import http.client
 import socket
 from typing import Any
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.health import ANY_PAGE, host_header, is_final, problem
-from bulkhead.node.release.errors import Refusal
 
 
 class Connection(http.client.HTTPConnection):

@@ -32,6 +32,8 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from bulkhead.node.errors import Refusal
+
 UNIT = "rabbitmq-server.service"
 ATTEND_SECONDS = 60  # for a broker that is busy after a change of members
 # What cluster_status calls a member that was not drained.
@@ -40,10 +42,6 @@ KHEPRI = "khepri_db"
 
 
 Done = subprocess.CompletedProcess[str]
-
-
-class RefusedError(Exception):
-    """Nothing was changed."""
 
 
 class FailedError(Exception):
@@ -112,7 +110,7 @@ def restart(seconds: int) -> None:
         say("waiting until the others can do without this broker")
         reason = wait_for(missing, until)
         if reason:
-            raise RefusedError(f"the broker was not restarted: {reason}. Fix that, then try again.")
+            raise Refusal(f"the broker was not restarted: {reason}. Fix that, then try again.")
         say("handing over what this broker leads, and closing its connections")
         drain()
     say("restarting")
@@ -124,12 +122,12 @@ def drain() -> None:
     try:
         drained = run("rabbitmq-upgrade", "--silent", "drain")
         if drained.returncode != 0:
-            raise RefusedError(f"the broker was not restarted: it could not be drained: {last(drained)}")
+            raise Refusal(f"the broker was not restarted: it could not be drained: {last(drained)}")
         # Drained members see each other, so two restarts that begin together both stop.
         seen = status()
         if seen is None or len(seen["drained"]) > 1:
             others = ", ".join(seen["drained"]) if seen else "rabbitmqctl gets no answer"
-            raise RefusedError(f"the broker was not restarted: not the only one that is drained: {others}")
+            raise Refusal(f"the broker was not restarted: not the only one that is drained: {others}")
     except BaseException:
         run("rabbitmq-upgrade", "--silent", "revive")
         raise
@@ -230,7 +228,7 @@ def main(arguments: list[str]) -> int:
             raise FailedError("the journal cannot be followed any more")  # systemd starts the watch again
         else:
             print(json.dumps(status()))
-    except RefusedError as error:
+    except Refusal as error:
         print(error, file=sys.stderr)
         return 3
     except FailedError as error:

@@ -29,6 +29,8 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NoReturn
 
+from bulkhead.node.errors import Refusal
+
 SETTINGS_FILE = "/etc/bulkhead/repository-ssh/settings.json"
 PROGRAM = "/usr/local/lib/bulkhead/repository-ssh"
 FINGERPRINT = re.compile(r"SHA256:[A-Za-z0-9+/]{43}")
@@ -47,10 +49,6 @@ WAIT_SECONDS = 25
 # A push names each reference that it changes.
 LONGEST_HOOK = 4 * 1024 * 1024
 STREAMS = 3
-
-
-class Refusal(Exception):
-    """Ends the program with one line for the person at the other end."""
 
 
 def settings() -> dict[str, Any]:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from bulkhead.node.build_release import settings
-from bulkhead.node.build_release.steps import Refusal
+from bulkhead.node.errors import Refusal
 
 DJANGO = "import importlib, os\ndef setup(): importlib.import_module(os.environ['DJANGO_SETTINGS_MODULE'])\n"
 MANAGE = 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.settings")\n'

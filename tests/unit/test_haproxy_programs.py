@@ -95,7 +95,7 @@ def test_a_server_is_named_alone_or_with_its_pool() -> None:
     assert marks.chosen(known, ["app1"]) == ["pool_web/app1", "pool_api/app1"]
     assert marks.chosen(known, ["pool_api/app1", "app1"]) == ["pool_api/app1", "pool_web/app1"]
     with pytest.raises(
-        marks.RefusedError, match=r"app9: this load balancer has no such server\. It has: pool_api/app1"
+        marks.Refusal, match=r"app9: this load balancer has no such server\. It has: pool_api/app1"
     ):
         marks.chosen(known, ["app9"])
 
@@ -140,7 +140,7 @@ def test_keys_of_kill_switches(kind: str, typed: str, key: str) -> None:
     ],
 )
 def test_a_wrong_key_is_named_with_an_example(kind: str, typed: str) -> None:
-    with pytest.raises(block.RefusedError, match="Example: "):
+    with pytest.raises(block.Refusal, match="Example: "):
         block.checked(kind, typed)
 
 
@@ -159,7 +159,7 @@ def test_one_key_that_haproxy_refuses_stops_no_other(tmp_path: Path, monkeypatch
 
     monkeypatch.setattr(block, "MAPS", tmp_path)
     monkeypatch.setattr(block, "ask", answer)
-    with pytest.raises(block.RefusedError, match=r"/bad 503`: no such key\. All other switches are in force"):
+    with pytest.raises(block.Refusal, match=r"/bad 503`: no such key\. All other switches are in force"):
         block.put("path", {"/bad": "503", r"/a;b\c": "429"})
     assert [command.split()[0] for command in asked] == ["prepare", "add", "add", "commit"]
     assert asked[2].endswith(r" /a\;b\\c 429")

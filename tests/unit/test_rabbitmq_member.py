@@ -89,21 +89,21 @@ def test_a_broker_that_is_down_is_started_without_asking(host: Host, member: Any
 
 def test_nothing_is_touched_while_another_is_away(host: Host, member: Any) -> None:
     host.running = NODES[:2]
-    with pytest.raises(member.RefusedError, match="rabbit@mq3 is not running"):
+    with pytest.raises(member.Refusal, match="rabbit@mq3 is not running"):
         member.restart(0)
     assert host.done == []
 
 
 def test_nothing_is_touched_while_a_queue_needs_it(host: Host, member: Any) -> None:
     host.refused = {CRITICAL}
-    with pytest.raises(member.RefusedError, match="majority"):
+    with pytest.raises(member.Refusal, match="majority"):
         member.restart(0)
     assert host.done == []
 
 
 def test_a_drain_that_fails_is_taken_back(host: Host, member: Any) -> None:
     host.refused = {DRAIN}
-    with pytest.raises(member.RefusedError, match="could not be drained"):
+    with pytest.raises(member.Refusal, match="could not be drained"):
         member.restart(0)
     assert host.done == [DRAIN, REVIVE]
 
@@ -208,7 +208,7 @@ def test_status_tells_where_the_metadata_is(host: Host, member: Any, state: str,
 
 def test_of_two_restarts_at_once_neither_goes_on(host: Host, member: Any) -> None:
     host.drained = {"rabbit@mq1", "rabbit@mq2"}
-    with pytest.raises(member.RefusedError, match="not the only one that is drained: rabbit@mq1, rabbit@mq2"):
+    with pytest.raises(member.Refusal, match="not the only one that is drained: rabbit@mq1, rabbit@mq2"):
         member.restart(0)
     assert host.done == [DRAIN, REVIVE]
 

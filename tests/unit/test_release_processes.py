@@ -13,9 +13,9 @@ from test_release_program import node as node_of_program
 from test_release_program import systemd as systemd_of_program
 
 from bulkhead.node import process
+from bulkhead.node.errors import Refusal
 from bulkhead.node.release import application, drain, host, listing, services, switch, timers
 from bulkhead.node.release import systemd as manager
-from bulkhead.node.release.errors import Refusal
 from bulkhead.node.release.timers import Timer
 
 node, systemd = node_of_program, systemd_of_program  # fixtures

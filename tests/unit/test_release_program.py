@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster.waiting import look_until
+from bulkhead.node.errors import Refusal
 from bulkhead.node.release import (
     application,
     drain,
@@ -27,7 +28,6 @@ from bulkhead.node.release import (
     systemd as manager,
 )
 from bulkhead.node.release.commands import LastingOutput
-from bulkhead.node.release.errors import Refusal
 from bulkhead.node.release.journal import without_frames, without_repeats
 from bulkhead.node.release.receive import unpack
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.release import host, static
-from bulkhead.node.release.errors import Refusal
 
 OLD, NEW = "aaaaaaaaaaaa", "bbbbbbbbbbbb"
 Add = Callable[..., Path]

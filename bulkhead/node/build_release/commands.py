@@ -20,7 +20,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from bulkhead.node.build_release.release import build, lock
-from bulkhead.node.build_release.steps import Refusal, say, shown
+from bulkhead.node.build_release.steps import say, shown
+from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
 
 # Orders of 0.1.0 are format 1: `requirements` is a file with hashes.

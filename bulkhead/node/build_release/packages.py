@@ -24,7 +24,8 @@ from typing import Any
 from urllib.parse import unquote
 
 from bulkhead.node.build_release.hints import of_packages
-from bulkhead.node.build_release.steps import Refusal, run, say
+from bulkhead.node.build_release.steps import run, say
+from bulkhead.node.errors import Refusal
 
 INTERPRETER = "/usr/bin/python3"
 KEPT_ENVIRONMENTS = 3

@@ -15,8 +15,9 @@ from typing import Any
 from bulkhead.node.build_release import packages, settings
 from bulkhead.node.build_release.access import access
 from bulkhead.node.build_release.hints import of_command
-from bulkhead.node.build_release.steps import Refusal, run, say
+from bulkhead.node.build_release.steps import run, say
 from bulkhead.node.credentials import separated
+from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
 
 APPLICATIONS = Path("/srv")

@@ -7,8 +7,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from bulkhead.node.build_release.hints import of_command
-from bulkhead.node.build_release.steps import Refusal, run
+from bulkhead.node.build_release.steps import run
 from bulkhead.node.cause import find_cause
+from bulkhead.node.errors import Refusal
 
 MODULE = "DJANGO_SETTINGS_MODULE"
 LOAD = "import django; django.setup()"

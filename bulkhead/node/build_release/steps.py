@@ -7,14 +7,12 @@ import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
+from bulkhead.node.errors import Refusal
+
 SHOWN_LINES = 5, 20  # the first and the last ones
 SHORTEST_SECRET = 4  # a shorter one would also blank out ordinary words
 
 _secrets: list[str] = []
-
-
-class Refusal(Exception):
-    """Ends the program with a message for the operator."""
 
 
 def hide(secrets: Iterable[str]) -> None:

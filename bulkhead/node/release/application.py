@@ -10,7 +10,7 @@ import threading
 from collections.abc import Mapping, Sequence
 from typing import IO, Any, TextIO
 
-from bulkhead.node.release.errors import Refusal
+from bulkhead.node.errors import Refusal
 from bulkhead.node.release.host import Node
 from bulkhead.node.service_environment import read
 

@@ -33,10 +33,10 @@ import re
 import sys
 from typing import Any
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.release import host
 from bulkhead.node.release.application import after, migrate, run
 from bulkhead.node.release.drain import drain, undrain
-from bulkhead.node.release.errors import Refusal
 from bulkhead.node.release.listing import listing
 from bulkhead.node.release.receive import receive
 from bulkhead.node.release.reload import reload, restart

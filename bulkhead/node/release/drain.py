@@ -6,9 +6,9 @@ import json
 import time
 from collections.abc import Mapping, Sequence
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace, sync_directory
 from bulkhead.node.release import host, services, switch, systemd, timers
-from bulkhead.node.release.errors import Refusal
 from bulkhead.node.release.host import Node
 from bulkhead.node.release.services import Service
 from bulkhead.node.release.timers import Timer

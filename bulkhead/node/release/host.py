@@ -11,8 +11,8 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from bulkhead.node.errors import Busy, Refusal
 from bulkhead.node.release import systemd
-from bulkhead.node.release.errors import Busy, Refusal
 from bulkhead.node.release.services import TYPES, Service
 from bulkhead.node.release.timers import Timer
 
@@ -111,9 +111,7 @@ def load() -> Node:
     try:
         settings = json.loads(pathlib.Path(SETTINGS_FILE).read_text())
     except FileNotFoundError:
-        raise Refusal(
-            f"{SETTINGS_FILE} is missing. Converge this host first: bulkhead converge"
-        ) from None
+        raise Refusal(f"{SETTINGS_FILE} is missing. Converge this host first: bulkhead converge") from None
     files = sorted(pathlib.Path(SERVICES_DIRECTORY).glob("*.json"))
     return Node(settings, [json.loads(file.read_text()) for file in files])
 

@@ -10,9 +10,9 @@ import shutil
 import subprocess
 import time
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
 from bulkhead.node.release import links, static
-from bulkhead.node.release.errors import Refusal
 from bulkhead.node.release.host import Node, running
 
 INTERPRETER = "/usr/bin/python3"

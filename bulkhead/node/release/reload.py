@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Iterable
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.release import host, services, systemd
-from bulkhead.node.release.errors import Refusal
 from bulkhead.node.release.host import Node
 from bulkhead.node.release.services import Pool
 

@@ -10,8 +10,8 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.release import journal, systemd
-from bulkhead.node.release.errors import Refusal
 
 ACCEPT_SECONDS = 30
 

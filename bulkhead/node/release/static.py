@@ -12,7 +12,7 @@ import os
 import pathlib
 import shutil
 
-from bulkhead.node.release.errors import Refusal
+from bulkhead.node.errors import Refusal
 from bulkhead.node.release.host import Node
 
 

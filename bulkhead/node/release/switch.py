@@ -6,9 +6,9 @@ import os
 import pathlib
 from collections.abc import Collection
 
+from bulkhead.node.errors import Refusal
 from bulkhead.node.files import sync_directory
 from bulkhead.node.release import host, remove, services, static, systemd, timers
-from bulkhead.node.release.errors import Refusal
 from bulkhead.node.release.host import Node
 from bulkhead.node.release.services import Process, Single
 

@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 from collections.abc import Iterable
 
-from bulkhead.node.release.errors import Refusal
+from bulkhead.node.errors import Refusal
 
 BOOT_LINKS = pathlib.Path("/etc/systemd/system/multi-user.target.wants")
 POLL_SECONDS = 0.2  # polling interval

@@ -43,7 +43,7 @@ POLL_SECONDS = 1.0
 
 
 def call(actions: Actions, host: Host, words: str, timeout_seconds: float) -> str:
-    """Runs the node's own program (roles/release/files/release) and returns its output. Waits for a run that
+    """Runs the node's own program (bulkhead/node/release) and returns its output. Waits for a run that
     another controller has left behind, which completes by itself."""
     answer = look_until(
         lambda: actions.run(host, f"{PROGRAM} {words}", timeout_seconds=timeout_seconds, check=False),

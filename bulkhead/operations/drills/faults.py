@@ -69,7 +69,7 @@ RULES""",
         does="loses power",
         undone="it is started, or boots by itself",
         budgets=(GAP, BROKEN, OVERLAP),
-        # Like a power cut, after which the machine boots again: no data is written, no process gets a signal. The
+        # Like a power cut, after which the machine boots again: no data is written, no process ends. The
         # sleep lets the command return first; its caller would wait for a dead host otherwise.
         strike="systemd-run --quiet --collect sh -c 'sleep 0.2; echo b > /proc/sysrq-trigger'",
         in_lab="kill",

@@ -1,0 +1,17 @@
+"""The errors of programs on hosts, and their exit codes."""
+
+from __future__ import annotations
+
+BUSY = 75  # exit code: another run of this program is active on this host
+
+
+class Refusal(Exception):
+    """Ends the program with a message: the reason, and what to do."""
+
+    code = 1
+
+
+class Busy(Refusal):
+    """The caller may try again in a moment."""
+
+    code = BUSY
