@@ -5,9 +5,10 @@ the primary, and otherwise the reason. Patroni's own answer can be a second late
 """
 
 import contextlib
+import io
+import os
 import ssl
 import sys
-import threading
 import time
 import urllib.parse
 
@@ -46,28 +47,38 @@ def is_primary(address: str, context: ssl.SSLContext) -> bool:
     return (member["role"], member["state"]) == ("primary", "running")
 
 
+def request(patroni: Patroni, candidate: str) -> io.FileIO:
+    """Asks for the switchover, and returns a non-blocking pipe with Patroni's refusal, if there is one.
+
+    The asking process outlives this one, because Patroni logs a traceback if nobody reads its answer."""
+    reading, writing = os.pipe2(os.O_NONBLOCK)
+    if os.fork() == 0:
+        os.closerange(0, 3)  # SSH would wait for these streams
+        try:
+            patroni.ask("/switchover", {"leader": patroni.name, "candidate": candidate})
+        except TimeoutError:
+            pass  # the switchover continues, for example during a long checkpoint
+        except OSError as error:
+            os.write(writing, str(error).removeprefix("/switchover: ").encode())
+        finally:
+            os._exit(0)
+    return io.FileIO(reading)
+
+
 def switch(candidate: str, seconds: float) -> str:
     patroni = Patroni(yaml.safe_load(SETTINGS.read_text()))
     urls = {member["name"]: member["api_url"] for member in patroni.ask("/cluster")["members"]}
     if candidate not in urls:
         return "it is no longer in the cluster"
     context = ssl.create_default_context(cafile=patroni.settings["ctl"]["cacert"])
-    refusals: list[str] = []
-
-    def request() -> None:
-        try:
-            patroni.ask("/switchover", {"leader": patroni.name, "candidate": candidate})
-        except TimeoutError:
-            pass  # the switchover continues, for example during a long checkpoint
-        except OSError as error:
-            refusals.append(str(error).removeprefix("/switchover: "))
-
     let_work_finish()
-    threading.Thread(target=request, daemon=True).start()
+    answer = request(patroni, candidate)
     end = time.monotonic() + seconds
     while not is_primary(urllib.parse.urlsplit(urls[candidate]).netloc, context):
-        if refusals or time.monotonic() > end:
-            return refusals[0] if refusals else f"it does not lead after {seconds:g} s"
+        if refusal := answer.read():
+            return refusal.decode()
+        if time.monotonic() > end:
+            return f"it does not lead after {seconds:g} s"
         time.sleep(POLL_SECONDS)  # between two looks
     return ""
 

@@ -25,7 +25,7 @@ INTERNAL = "198.18.30.103"  # the address behind which the load balancers find t
 PGBACKREST = "cd / && sudo -u postgres pgbackrest --stanza=backups"
 COPY = "/var/lib/postgresql/copy"
 PG_CTL = f"cd / && sudo -u postgres /usr/lib/postgresql/17/bin/pg_ctl -D {COPY}"
-# The copy has no port, only a socket of its own, and nothing of Patroni.
+# The copy has no port, only a separate socket, and nothing of Patroni.
 OPTIONS = (
     f"-c hba_file={COPY}/hba -c unix_socket_directories={COPY} -c listen_addresses= -c ssl=off"
     " -c shared_buffers=16MB"
@@ -80,9 +80,10 @@ def standby() -> str:
 
 def wait_until_whole() -> None:
     def is_whole() -> bool:
-        return sorted(each["State"] for each in cluster()) == ["running", "streaming", "streaming"]
+        members = sorted((each["Role"], each["State"]) for each in cluster())
+        return members == [("Leader", "running"), *[("Quorum Standby", "streaming")] * 2]
 
-    wait_until(is_whole, 120, "one leads and two stream")
+    wait_until(is_whole, 120, "one leads, and two stream and confirm commits")
 
 
 def backups() -> list[dict[str, Any]]:

@@ -1,11 +1,25 @@
 """Planned work on the databases, while a client writes through the load balancers."""
 
+import time
+
 import traffic
-from backups import MEMBERS, bulkhead, connections, converge, environment, leader, superuser, wait_until_whole
+from backups import (
+    MEMBERS,
+    bulkhead,
+    connections,
+    converge,
+    environment,
+    leader,
+    on_node,
+    superuser,
+    wait_until_whole,
+)
 
 from bulkhead.cluster.haproxy import RuntimeApi
 from bulkhead.operations.databases.hold import hold
 from tests.scenario import wait_until
+
+PAUSE_SECONDS = 3
 
 
 def numbers():
@@ -14,11 +28,13 @@ def numbers():
 
 def test_a_switchover_refuses_no_write():
     wait_until_whole()
-    old = leader()
+    old, began = leader(), time.time()
     with traffic.writing("switchover") as rows:
         bulkhead("db.switchover")
     assert leader() != old
     assert rows.errors == ""
+    assert rows.longest_gap <= PAUSE_SECONDS
+    assert "Traceback" not in on_node(old, f"journalctl --unit patroni --since @{began:.0f}")
     assert rows.lacking(numbers()) == set()
 
 
