@@ -9,6 +9,9 @@ Version = tuple[int, int, int]
 
 # The oldest members that a member of a new minor version can join (etcd.io/docs/latest/upgrades/upgrade_3_6).
 OLDEST: dict[tuple[int, int], Version] = {(3, 6): (3, 5, 26)}
+# From this version on, etcd lists its members only after a login.
+LOGIN_SINCE: Version = (3, 5, 28)
+PATRONI_LOGS_IN_SINCE: Version = (4, 1, 1)
 
 
 def version_of(text: str) -> Version | None:

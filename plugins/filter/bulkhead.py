@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import hashlib
 import json
 import os
 from collections.abc import Callable
@@ -13,7 +14,7 @@ from ansible import constants
 from ansible.errors import AnsibleFilterError
 from jinja2 import pass_context
 
-from bulkhead.config import shape
+from bulkhead.config import places, shape
 from bulkhead.config.defaults import completed
 from bulkhead.config.logins import previous_logins
 from bulkhead.config.schema import plain
@@ -74,9 +75,21 @@ def _nodes(context: Any) -> frozenset[Node]:
     return found
 
 
+def project_program(name: str, variable: str) -> dict[str, str]:
+    """The path and a digest of a Linux program in the project, which `variable` names."""
+    path = places.project() / Path(name).expanduser()
+    try:
+        content = path.read_bytes()
+    except OSError as error:
+        raise ValueError(f"{variable}: cannot read {path}: {error.strerror}. Correct the path.") from None
+    if not content.startswith(b"\x7fELF"):
+        raise ValueError(f"{variable}: {path} is not a Linux program. If it is an archive, unpack it first.")
+    return {"path": str(path), "digest": hashlib.sha256(content).hexdigest()[:12]}
+
+
 class FilterModule:
     def filters(self) -> dict[str, Callable[..., Any]]:
         return {
             function.__name__: (_of_application if function in shape.OF_APPLICATION else _filter)(function)
-            for function in (*shape.FILTERS, previous_logins)
+            for function in (*shape.FILTERS, previous_logins, project_program)
         }

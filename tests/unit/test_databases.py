@@ -38,6 +38,7 @@ class Cluster:
         self.failing: dict[str, BaseException] = {}
         self.versions = "patronictl version 4.0.7"
         self.etcd = dict.fromkeys(NAMES, "3.5.16")
+        self.etcd_program = "/usr/bin/etcd"
         self.preview = ""
         self.boots = 0
         self.copies = 0
@@ -85,6 +86,8 @@ class Cluster:
             return self.versions
         if command == patch.ETCD:
             return f"etcd Version: {self.etcd[host]}\nGit SHA: 3.9.1\n"
+        if command == patch.ETCD_PROGRAM:
+            return f"ExecStart={{ path={self.etcd_program} ; argv[]={self.etcd_program} }}"
         if command == patch.PREVIEW:
             return self.preview
         if "boot_id" in command:
@@ -308,6 +311,9 @@ def test_an_etcd_that_could_not_run_beside_the_others_is_not_installed(
     assert "apt-mark hold etcd-server" in failed.value.mend
     assert cluster.log == ["db2: update"]
     cluster.etcd = dict.fromkeys(NAMES, "3.5.26")
+    patched(books, cluster, "db2")
+    # Debian's version does not matter while the operator's program runs.
+    cluster.etcd, cluster.etcd_program = dict.fromkeys(NAMES, "3.5.16"), "/opt/etcd-0123456789ab"
     patched(books, cluster, "db2")
 
 

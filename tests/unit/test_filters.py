@@ -142,3 +142,19 @@ def test_postgres_fits_its_node_even_when_every_connection_sorts(filters: Filter
     worst = sizing["shared_buffers_megabytes"] + 2 * connections * sizing["work_mem_megabytes"]
     # Below 1 GiB, work_mem stays at its practical minimum of 1 MB.
     assert worst <= megabytes or sizing["work_mem_megabytes"] == 1
+
+
+def test_a_program_is_found_in_the_project(filters, tmp_path, monkeypatch):
+    monkeypatch.setenv("BULKHEAD_PROJECT", str(tmp_path))
+    find = filters["project_program"]
+    (tmp_path / "etcd").write_bytes(b"\x7fELF one")
+    first = find("etcd", "etcd_program")
+    assert first["path"] == str(tmp_path / "etcd")
+    (tmp_path / "etcd").write_bytes(b"\x7fELF two")
+    assert find(str(tmp_path / "etcd"), "etcd_program")["digest"] != first["digest"]
+
+    (tmp_path / "etcd.tar.gz").write_bytes(b"\x1f\x8b")
+    with pytest.raises(AnsibleFilterError, match=r"etcd_program: .*etcd\.tar\.gz is not a Linux program"):
+        find("etcd.tar.gz", "etcd_program")
+    with pytest.raises(AnsibleFilterError, match=r"etcd_program: cannot read .*missing: No such file"):
+        find("missing", "etcd_program")

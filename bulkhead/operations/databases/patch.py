@@ -8,7 +8,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.waiting import look_until
 from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, Error, FailedError, RefusedError
-from bulkhead.node.etcd_versions import version_of, why_apart
+from bulkhead.node.etcd_versions import PATRONI_LOGS_IN_SINCE, version_of, why_apart
 from bulkhead.operations.base import Operation
 from bulkhead.operations.databases import switchover
 from bulkhead.operations.databases.members import STATUS, Members, RealMembers, require, require_whole
@@ -28,8 +28,8 @@ address=$(sed -n 's/^  listen: \\(.*\\):8008$/\\1/p' /etc/patroni/config.yml)
 curl --silent --max-time 10 --cacert /etc/bulkhead/pki/ca.crt --data '{}' \\
     "https://$address:2379/v3/cluster/member/list" | grep --only-matching 'user name is empty'
 patronictl version"""
-LOGS_IN_SINCE = (4, 1, 1)
 ETCD = "etcd --version"
+ETCD_PROGRAM = "systemctl show --property=ExecStart etcd.service"
 
 
 def operate(
@@ -104,14 +104,14 @@ def _require_matching_etcd(host: str, members: Members) -> None:
         r"^Inst etcd-server .*\((.*)$", members.work(host, PREVIEW, UPGRADE_SECONDS), re.MULTILINE
     )
     new = version_of(line[1]) if line else None
-    if new is None:
+    if new is None or "path=/opt/" in members.work(host, ETCD_PROGRAM, 30):  # etcd_program replaces Debian's
         return
     present = [version for name in members.look() if (version := version_of(members.work(name, ETCD, 30)))]
     if why := why_apart(new, present):
         raise FailedError(
             f"{host} was not upgraded: {why}.",
-            mend="Install the required etcd on all database hosts first. To upgrade only the other "
-            "packages, type `sudo apt-mark hold etcd-server` on each of them, then bulkhead db.patch",
+            mend="Set etcd_program to the required version first (docs/databases.md). To upgrade only the "
+            "other packages, type `sudo apt-mark hold etcd-server` on each of them, then bulkhead db.patch",
         )
 
 
@@ -142,7 +142,7 @@ def _require_compatible(host: str, members: Members) -> None:
     version = re.search(r"version (\d+)\.(\d+)\.(\d+)", answer)
     if "user name is empty" not in answer or version is None:
         return
-    if tuple(map(int, version.groups())) >= LOGS_IN_SINCE:
+    if tuple(map(int, version.groups())) >= PATRONI_LOGS_IN_SINCE:
         return
     raise FailedError(
         f"{host} has a new etcd now, with which Patroni {'.'.join(version.groups())} does not work.",

@@ -1,5 +1,7 @@
 """`bulkhead db.*` on the scenario's members, while a client writes."""
 
+import base64
+import json
 import subprocess
 import sys
 
@@ -10,6 +12,13 @@ from bulkhead.config.places import FILES
 from tests.scenario import only_long, wait_until
 
 COMMAND_SECONDS = 900
+# Prints the program of Debian's next release, and installs nothing.
+LATER_ETCD = """set -e; cd "$(mktemp -d)"; mkdir lists
+awk '$3 == "trixie" { $1 = "deb [check-valid-until=no]"; $3 = "forky"; print }' \
+    /etc/apt/sources.list >next.list
+apt="apt-get -qq -o Dir::Etc::SourceList=$PWD/next.list -o Dir::State::Lists=$PWD/lists -o Dir::Cache=$PWD"
+$apt update >&2 && $apt download etcd-server/forky >&2
+dpkg-deb --extract etcd-server_*.deb . && base64 usr/bin/etcd"""
 PAUSE_SECONDS = 15  # a busy machine needs some seconds, and a failover at least 20
 
 
@@ -63,15 +72,47 @@ def test_all_members_are_upgraded_while_a_client_writes(options: list[str]) -> N
     assert numbers.missing(leader() or "") == set()
 
 
-@only_long
-def test_patronis_own_release_runs_the_cluster_and_debians_again() -> None:
-    for source, version in (("pypi", "4.1.4"), ("debian", "4.0.7")):
+def converged(**variables: str) -> subprocess.CompletedProcess[str]:
+    return converge("--tags", "etcd,postgres", "--extra-vars", json.dumps(variables))
+
+
+def etcd_versions() -> set[str]:
+    ask_etcd = "curl --silent --cacert /etc/bulkhead/pki/ca.crt https://{}:2379/version"
+    answers = (on_node(each, ask_etcd.format(environment().host(each).node_address)) for each in MEMBERS)
+    return {json.loads(answer)["etcdserver"] for answer in answers}
+
+
+def change(run: str, patroni: str, **variables: str) -> None:
+    """Converges with these variables and switches over, while a client writes."""
+    wait_until_whole()
+    with numbering(run) as numbers:
+        done = converged(**variables)
+        assert done.returncode == 0, done.stdout[-4000:]
+        assert {ask("patroni", member)["patroni"]["version"] for member in MEMBERS} == {patroni}
+        assert patroni in on_node("db1", "patronictl version")
         wait_until_whole()
-        with numbering(source) as numbers:
-            run = converge("--tags", "postgres", "--extra-vars", f"postgres_patroni={source}")
-            assert run.returncode == 0, run.stdout[-4000:]
-            assert {ask("patroni", member)["patroni"]["version"] for member in MEMBERS} == {version}
-            assert version in on_node("db1", "patronictl version")
-            bulkhead("db.switchover")
-        print(f"{len(numbers.acknowledged)} rows acknowledged, longest gap {numbers.longest_gap:.1f} s")
-        assert numbers.missing(leader() or "") == set()
+        bulkhead("db.switchover")
+    print(f"{len(numbers.acknowledged)} rows acknowledged, longest gap {numbers.longest_gap:.1f} s")
+    assert numbers.missing(leader() or "") == set()
+
+
+@only_long
+def test_later_versions_of_patroni_and_etcd_run_the_cluster_and_debians_again(tmp_path) -> None:
+    program = tmp_path / "etcd"
+    program.write_bytes(base64.b64decode(on_node("db1", LATER_ETCD)))
+    debians = etcd_versions()
+
+    # Both at once are refused, because etcd would change first.
+    refused = converged(postgres_patroni="pypi", etcd_program=str(program))
+    assert "needs Patroni 4.1.1 or later" in " ".join(refused.stdout.split())
+    assert "not a program of etcd" in " ".join(converged(etcd_program="/bin/true").stdout.split())
+    assert etcd_versions() == debians
+
+    change("patroni", "4.1.4", postgres_patroni="pypi")
+    change("etcd", "4.1.4", postgres_patroni="pypi", etcd_program=str(program))
+    assert etcd_versions().isdisjoint(debians)
+    again = converged(postgres_patroni="pypi", etcd_program=str(program))
+    assert again.stdout.count("changed=0 ") == len(MEMBERS), again.stdout[-4000:]
+
+    change("debian", "4.0.7")
+    assert etcd_versions() == debians

@@ -10,6 +10,13 @@ etcd_previous_root_passwords: []
 # This host's address, as in the list of members.
 etcd_address: "{{ node_address }}"
 
+# File on the controller with the program `etcd`, relative to the project. Empty: Debian's. docs/databases.md has the
+# faults that later versions fix. A change restarts all members, one at a time.
+etcd_program: ""
+
+# Whether these hosts get a Patroni before 4.1.1, which does not work with etcd 3.5.28 and later.
+etcd_old_patroni: false
+
 # Clusters with the same token could mix up their members.
 etcd_cluster_token: bulkhead
 

@@ -13,7 +13,6 @@ from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible.module_utils.etcd_gateway import EtcdError, Gateway, serving, sign_in_as_root
-from ansible.module_utils.etcd_versions import version_of, why_apart
 
 OPTIONS: dict[str, Any] = {
     "endpoints": {"type": "list", "elements": "str", "required": True},
@@ -23,15 +22,6 @@ OPTIONS: dict[str, Any] = {
     "name": {"type": "str", "required": True},
     "peer_url": {"type": "str", "required": True},
 }
-VERSION_SECONDS = 5.0
-
-
-def require_same_protocol(module: AnsibleModule, endpoints: list[str], ca_path: str) -> None:
-    """Debian's next release may have an etcd that cannot join the members that run now."""
-    own = version_of(module.run_command(["etcd", "--version"])[1])
-    found = (Gateway(endpoint, ca_path, VERSION_SECONDS).version() for endpoint in endpoints)
-    if own and (why := why_apart(own, [version for text in found if (version := version_of(text))])):
-        raise EtcdError(f"{why}. Nothing was changed. Install Debian with a matching etcd on this host")
 
 
 def announce(gateway: Gateway, peer_url: str, check: bool) -> list[str]:
@@ -65,7 +55,6 @@ def main() -> None:
     parameters = module.params
     peer_url = parameters["peer_url"]
     try:
-        require_same_protocol(module, parameters["endpoints"], parameters["ca_path"])
         gateway = serving(parameters["endpoints"], parameters["ca_path"])
         sign_in_as_root(gateway, parameters["root_password"], *parameters["previous_root_passwords"])
         done = announce(gateway, peer_url, module.check_mode)

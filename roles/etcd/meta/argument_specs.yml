@@ -28,6 +28,14 @@ argument_specs:
         type: str
         default: "{{ node_address }}"
         description: This host's address, as in the list of members.
+      etcd_program:
+        type: str
+        default: ""
+        description: File on the controller with the program C(etcd), relative to the project. Empty for Debian's.
+      etcd_old_patroni:
+        type: bool
+        default: false
+        description: Whether these hosts get a Patroni before 4.1.1. The role then refuses etcd 3.5.28 and later.
       etcd_cluster_token:
         type: str
         default: bulkhead

@@ -15,6 +15,10 @@
     system: true
   notify: Restart etcd
 
+- name: Install the operator's program of etcd
+  ansible.builtin.include_tasks: program.yml
+  when: etcd_program | length > 0
+
 - name: Look for data on the member's disk
   ansible.builtin.find:
     paths: /var/lib/etcd

@@ -6,6 +6,8 @@ __etcd_formed_file: /var/lib/etcd/formed
 __etcd_client_url: https://{{ etcd_address }}:2379
 __etcd_quorum: "{{ (etcd_members | length) // 2 + 1 }}"
 __etcd_others: "{{ etcd_members | rejectattr('name', 'equalto', inventory_hostname) }}"
+__etcd_other_endpoints: "{{ __etcd_others | map(attribute='address') | product([':2379']) | map('join') }}"
+__etcd_program: "{{ '/opt/etcd-' ~ __etcd_given.digest if etcd_program | length > 0 else '/usr/bin/etcd' }}"
 
 # A dry run on a new host: no service exists yet.
 __etcd_bare: "{{ ansible_check_mode and __etcd_install is changed }}"

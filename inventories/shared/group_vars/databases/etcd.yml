@@ -2,6 +2,7 @@
 # etcd runs on the database hosts. Patroni stores the leader's lease in it, and the operations their lock and ledger.
 etcd_members: "{{ groups[databases_group] | node_servers(hostvars) }}"
 etcd_cluster_token: bulkhead-{{ environment_name }}
+etcd_old_patroni: "{{ postgres_patroni | default('debian') == 'debian' }}"
 etcd_users: "{{ __etcd_users + (__etcd_cache_users if groups[caches_group] | default([]) | length > 0 else []) }}"
 etcd_previous_root_passwords: >-
   {{ previous_passwords | previous_logins('etcd_root_password', 'root') | map(attribute='password') }}

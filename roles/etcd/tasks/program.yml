@@ -1,0 +1,25 @@
+---
+# Beside Debian's package, which stays for its unit, its user and etcdctl. The name has a digest, so the running program
+# is never overwritten, and a new one changes the unit.
+- name: Read the program on the controller
+  ansible.builtin.set_fact:
+    __etcd_given: "{{ etcd_program | project_program('etcd_program') }}"
+
+- name: Copy the program
+  ansible.builtin.copy:
+    src: "{{ __etcd_given.path }}"
+    dest: "{{ __etcd_program }}"
+    owner: root
+    group: root
+    mode: "0755"
+  diff: false
+  register: __etcd_copy
+
+- name: Check its version
+  etcd_version:
+    program: "{{ __etcd_program }}"
+    endpoints: "{{ __etcd_other_endpoints }}"
+    ca_path: "{{ etcd_pki_directory }}/ca.crt"
+    old_patroni: "{{ etcd_old_patroni }}"
+  when: not (ansible_check_mode and __etcd_copy is changed)
+  any_errors_fatal: true
