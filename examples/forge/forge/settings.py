@@ -67,6 +67,8 @@ else:
             "OPTIONS": {
                 "application_name": f"forge {NODE_NAME}",
                 "sslmode": sslmode,
+                # Keeps values out of the statements that PostgreSQL logs.
+                "server_side_binding": True,
                 "connect_timeout": 2,  # seconds; libpq's smallest
                 # A primary that loses power does not close its connections. Sent data times out after 3 s
                 # (tcp_user_timeout). A connection that only reads times out after 3 + 1 s, because with
