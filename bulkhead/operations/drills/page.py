@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+
+import jinja2
 
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.operations.deploy.store import newest_only
@@ -15,12 +18,12 @@ from bulkhead.operations.drills import recording as measured
 from bulkhead.operations.drills.budgets import Measurement, by_kind
 from bulkhead.operations.drills.picture import colours, svg
 from bulkhead.operations.drills.recording import Recording
-from bulkhead.terminal.drawing import safe
 
 # Seconds in the second picture: before the fault, after the gap, and after the fault at least.
 NEAR_BEFORE, NEAR_AFTER, NEAR_LEAST = 0.6, 1.0, 2.4
 REPORTS, KEPT_REPORTS = "drills", 50  # up to 2 MB each
 
+TEMPLATE = Path(__file__).with_name("page.html.j2")
 STYLE = """
 :root { color-scheme: light dark }
 body { font: 15px/1.45 system-ui, -apple-system, "Segoe UI", Roboto, "DejaVu Sans", sans-serif;
@@ -102,62 +105,29 @@ def html(report: Report) -> str:
     when = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(recording.fault_at))
     # Repeated in the picture, because people copy the picture alone.
     label = f"{title}: {recording.struck}, {when}"
-    parts = [
-        '<!doctype html><html lang="en"><head><meta charset="utf-8">',
-        '<meta name="viewport" content="width=device-width, initial-scale=1">',
-        f"<title>{safe(title)}</title><style>{STYLE}</style></head><body>",
-        f'<div class="head"><h1>{safe(title)}</h1>{_badge(report)}</div>',
-        f'<p class="faint">{when}. {safe(report.what)} After that, {safe(report.undone)}.</p>',
-        f'<p class="faint">{safe(report.load)}</p>',
-        '<div class="figures">',
-        *(_figure(line) for line in report.lines),
-        "</div>",
-        f"<h2>The whole drill</h2><p>{_legend(recording)}</p>",
-        svg(recording, recording.began, recording.ended, label=label),
-        *_near(recording, label),
-        "<h2>Budgets</h2>",
-        *_budgets(report.lines),
-        "<h2>What broke</h2>",
-        *_broken(recording),
-        "</body></html>",
-    ]
-    return "\n".join(parts) + "\n"
-
-
-def _badge(report: Report) -> str:
-    return (
-        '<span class="badge kept">within its budgets</span>'
-        if report.kept
-        else '<span class="badge exceeded">over budget</span>'
+    legend = [*colours(recording).items(), ("nobody", picture.NOBODY), ("two at once", picture.TOO_MANY)]
+    templates = jinja2.Environment(
+        autoescape=True, undefined=jinja2.StrictUndefined, trim_blocks=True, keep_trailing_newline=True
+    )
+    return templates.from_string(TEMPLATE.read_text(encoding="utf-8")).render(
+        report=report,
+        title=title,
+        when=when,
+        style=STYLE,
+        legend=[(name, SWATCHES[style]) for name, style in legend],
+        whole=svg(recording, recording.began, recording.ended, label=label),
+        near=_near(recording, label),
+        requests=Counter(sample.kind for sample in measured.since_fault(recording, recording.samples)),
+        failed=measured.failed(recording),
+        cut=measured.broken(recording),
+        elsewhere=measured.broken(recording, recording.elsewhere()),
+        struck=[one.name for one in recording.addresses if recording.before[one.name] == recording.struck],
+        number=number,
+        by_kind=by_kind,
     )
 
 
-def _figure(line: Measurement) -> str:
-    style = "figure" if line.kept else "figure over"
-    return (
-        f'<div class="{style}"><b>{safe(number(line.measured, line.unit))}</b>{safe(line.what)}<br>'
-        f'<span class="faint">budget {safe(number(line.limit, line.unit))}</span></div>'
-    )
-
-
-def _legend(recording: Recording) -> str:
-    owners = [
-        f'<span class="swatch" style="background:{SWATCHES[style]}"></span>{safe(name)}'
-        for name, style in colours(recording).items()
-    ]
-    return "".join(
-        [
-            *owners,
-            f'<span class="swatch" style="background:{SWATCHES[picture.NOBODY]}"></span>nobody',
-            f'<span class="swatch" style="background:{SWATCHES[picture.TOO_MANY]}"></span>two at once',
-            '</p><p class="faint">',
-            "Wide bars: the load balancer that reports the address as its own; hatched while it is silent. "
-            "Thin bars: where this machine sent its packets.",
-        ]
-    )
-
-
-def _near(recording: Recording, label: str) -> Iterator[str]:
+def _near(recording: Recording, label: str) -> str | None:
     """A second picture of the moments around the fault, unless these are most of the drill."""
     worst = measured.notable_gap(recording)
     began = max(recording.began, recording.fault_at - NEAR_BEFORE)
@@ -166,40 +136,6 @@ def _near(recording: Recording, label: str) -> Iterator[str]:
     if worst is not None and worst[1] < ended:
         ended = max(ended, worst[2] + NEAR_AFTER)
     ended = min(ended, recording.ended)
-    if ended - began < (recording.ended - recording.began) * 0.8:
-        yield "<h2>Around the fault</h2>"
-        yield svg(recording, began, ended, label=f"{label}: around the fault", finer=True)
-
-
-def _budgets(lines: Sequence[Measurement]) -> Iterator[str]:
-    yield "<table><tr><th></th><th>measured</th><th>budget</th><th>variable</th><th></th></tr>"
-    for line in lines:
-        yield (
-            f'<tr><td>{safe(line.what)}</td><td class="number">{safe(number(line.measured, line.unit))}</td>'
-            f'<td class="number">{safe(number(line.limit, line.unit))}</td>'
-            f'<td><code>{safe(line.name)}</code></td><td class="faint">{safe(line.more)}</td></tr>'
-        )
-    yield "</table>"
-
-
-def _broken(recording: Recording) -> Iterator[str]:
-    after = measured.since_fault(recording, recording.samples)
-    kinds = sorted({sample.kind for sample in after})
-    heads = "".join(f"<th>{title}</th>" for title in ("kind", "requests since the fault", "failed", "cut"))
-    yield f"<table><tr>{heads}</tr>"
-    cut, failed = measured.broken(recording), measured.failed(recording)
-    for kind in kinds:
-        count = sum(sample.kind == kind for sample in after)
-        yield (
-            f'<tr><td>{safe(kind)}</td><td class="number">{count}</td>'
-            f'<td class="number">{failed[kind]}</td><td class="number">{cut[kind]}</td></tr>'
-        )
-    yield "</table>"
-    struck = [one for one in recording.addresses if recording.before[one.name] == recording.struck]
-    if cut:
-        elsewhere = measured.broken(recording, recording.elsewhere())
-        names = ", ".join(one.name for one in struck) or "none"
-        yield safe(
-            f"Cut on addresses that {recording.struck} had ({names}): {by_kind(cut - elsewhere) or 'none'}. "
-            f"On the others: {by_kind(elsewhere) or 'none'}."
-        )
+    if ended - began >= (recording.ended - recording.began) * 0.8:
+        return None
+    return svg(recording, began, ended, label=f"{label}: around the fault", finer=True)
