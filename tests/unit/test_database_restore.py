@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from bulkhead.node.database_restore import patroni_state, recovery
+from bulkhead.node.database_restore import drill, patroni_state, recovery
 from bulkhead.node.database_restore.place import CLUSTER, Place
 
 # Real output of PostgreSQL 17.
@@ -107,3 +107,22 @@ def test_patroni_keeps_its_settings_and_forgets_who_had_every_commit(monkeypatch
         json.loads(json.dumps({"namespace": "/service/", "scope": "example", "etcd3": etcd}))
     )
     assert deleted == [f"/service/example/{name}" for name in names[2:]]
+
+
+@pytest.mark.parametrize(
+    ("timeline", "end", "undone"),
+    [
+        (1, "0/9000050", False),
+        (2, "0/F000000", False),
+        (2, "0/12000000", True),  # the backup that the restore made first
+        (3, "0/11000000", True),  # of a restore that was taken back
+        (10, "0/11000000", False),
+    ],
+)
+def test_a_drill_knows_the_backups_that_a_restore_has_undone(tmp_path, timeline, end, undone):
+    backup = {"archive": {"stop": f"{timeline:08X}0000000000000009"}, "lsn": {"stop": end}}
+    assert not drill.is_undone(backup, tmp_path)
+    failover = "1\t0/A0000A0\tno recovery target specified\n"
+    (tmp_path / "00000002.history").write_text(failover)
+    (tmp_path / "0000000A.history").write_text(f"{failover}\n2\t0/10000028\tbefore 2026-12-22 14:37:21+00\n")
+    assert drill.is_undone(backup, tmp_path) == undone

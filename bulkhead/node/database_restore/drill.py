@@ -10,7 +10,9 @@ import json
 import random
 import subprocess
 import time
+from collections.abc import Mapping
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 from bulkhead.node.database_restore.host import HostError, look, psql
@@ -29,7 +31,8 @@ CHECK_SECONDS = 6 * 3600
 
 def choose(place: Place, id: str) -> Wish:
     """A random second since the last backup. Raises HostError if a drill is impossible."""
-    found = look(Place(CLUSTER, place.patroni))
+    member = Place(CLUSTER, place.patroni)
+    found = look(member)
     if found["problem"]:
         raise HostError(found["problem"])
     latest = found["now"] - ARCHIVED_SECONDS
@@ -37,6 +40,8 @@ def choose(place: Place, id: str) -> Wish:
     if not backups:
         raise HostError("no backup is older than two minutes")
     backup = backups[-1]
+    if is_undone(backup, member.data / "pg_wal"):
+        raise HostError("the first backup after the last restore must be two minutes old")
     needed = backup["info"]["size"] + SPARE_BYTES
     if found["free_bytes"] < needed:
         raise HostError(
@@ -45,6 +50,21 @@ def choose(place: Place, id: str) -> Wish:
     at = random.uniform(backup["timestamp"]["stop"] + 1, latest)  # noqa: S311 - no secret
     target = datetime.fromtimestamp(int(at), UTC).strftime("%Y-%m-%d %H:%M:%S+00")
     return Wish(id, target, backup["label"], "latest")
+
+
+def is_undone(backup: Mapping[str, Any], wal: Path) -> bool:
+    """Whether a restore went back to before this backup, going by the latest history file in `wal`."""
+    history = max(wal.glob("*.history"), default=None)
+    if history is None:
+        return False
+    timeline = int(backup["archive"]["stop"][:8], 16)
+    lines = (line.split() for line in history.read_text().splitlines())
+    ends = {int(words[0]): _position(words[1]) for words in lines if words}
+    return timeline < int(history.stem, 16) and _position(backup["lsn"]["stop"]) > ends.get(timeline, (0, 0))
+
+
+def _position(lsn: str) -> tuple[int, ...]:
+    return tuple(int(half, 16) for half in lsn.split("/"))
 
 
 def is_mine(place: Place) -> bool:
