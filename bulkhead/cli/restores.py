@@ -13,6 +13,7 @@ from bulkhead.terminal.screen import DRY_RUN, YES, operation
     remove="Delete the copy on the host of --into.",
     resume="Continue the restore that was interrupted.",
     back="Undo an unfinished restore: return to the data from before it.",
+    no_backup="Do not back up the present data first. All changes are still archived.",
     yes=YES,
     dry_run=DRY_RUN,
 )
@@ -23,6 +24,7 @@ def restore(
     remove: bool = False,
     resume: bool = False,
     back: bool = False,
+    no_backup: bool = False,
     yes: bool = False,
     dry_run: bool = False,
 ) -> None:
@@ -39,7 +41,7 @@ def restore(
             return
         name = f"{RESTORE} --to '{to}'" if to else RESTORE
         whole = Operation(inventory, name, yes, dry_run, kind=RESTORE)
-        run.operate(whole, connections, run.RestoreRequest(to, resume, back))
+        run.operate(whole, connections, run.RestoreRequest(to, resume, back, no_backup))
 
 
 @operation(

@@ -1,6 +1,7 @@
 """`bulkhead db.restore`: what it refuses, its order, and how an interrupted one continues or goes back."""
 
 import json
+import shlex
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -52,6 +53,10 @@ class Databases:
 
     def archive_present(self, host: str) -> None:
         self._call("archive", host)
+
+    def back_up_present(self, host: str, _note: Callable[[str], None]) -> str:
+        self._call("back up present", host)
+        return "second"
 
     def stop(self, host: str) -> None:
         self._call("stop", host)
@@ -110,20 +115,18 @@ def ledger(tmp_path: Path) -> list[list[dict[str, Any]]]:
 def restore(databases: Databases, here: Inventory, tmp_path: Path) -> Callable[..., list[str]]:
     """Runs the command and returns the steps it took."""
 
-    def typed(
-        to: str | None = None, *, resume: bool = False, back: bool = False, dry_run: bool = False
-    ) -> list[str]:
+    def typed(to: str | None = None, *, dry_run: bool = False, **flags: bool) -> list[str]:
         databases.calls.clear()
         operation = Operation(here, "db.restore", yes=True, dry_run=dry_run, kind="db.restore")
-        run(operation, databases, RestoreRequest(to, resume, back), ledger(tmp_path))
+        run(operation, databases, RestoreRequest(to, **flags), ledger(tmp_path))
         return databases.calls
 
     return typed
 
 
 WHOLE = [
-    "archive db1", "stop db2", "stop db3", "stop db1", "restore db2", "forget db2", "start db2", "leads db2",
-    "clone db3", "streams db3", "clone db1", "streams db1", "back up db2",
+    "archive db1", "back up present db1", "stop db2", "stop db3", "stop db1", "restore db2", "forget db2",
+    "start db2", "leads db2", "clone db3", "streams db3", "clone db1", "streams db1", "back up db2",
 ]  # fmt: skip
 
 
@@ -176,7 +179,24 @@ def test_an_archive_that_takes_nothing_refuses_too(
     assert ledger(tmp_path) == []
 
 
-@pytest.mark.parametrize("step", range(1, len(WHOLE)))
+@pytest.mark.parametrize(
+    ("error", "raised"),
+    [(HostError("db1", "the backup failed."), FailedError), (KeyboardInterrupt(), CancelledError)],
+)
+def test_without_its_backup_nothing_stops_and_the_suggested_command_restores(
+    restore, databases, tmp_path, error, raised
+):
+    databases.failing["back up present db1"] = error
+    with pytest.raises(raised) as stopped:
+        restore("2 hours ago")
+    assert databases.calls == ["archive db1"]
+    assert ledger(tmp_path) == []
+    *_, to, flag = shlex.split(stopped.value.mend)
+    assert flag == "--no-backup"
+    assert restore(to, no_backup=True) == [step for step in WHOLE if step != "back up present db1"]
+
+
+@pytest.mark.parametrize("step", range(2, len(WHOLE)))
 def test_interrupted_at_any_step_it_continues(
     restore: Callable[..., list[str]], databases: Databases, tmp_path: Path, step: int
 ) -> None:
@@ -227,7 +247,7 @@ def test_without_a_leader_the_present_cannot_be_archived(
     restore: Callable[..., list[str]], databases: Databases, capsys: pytest.CaptureFixture[str]
 ) -> None:
     databases.members["db1"] = replace(databases.members["db1"], leads=False)
-    assert "archive db1" not in restore("2 hours ago")
+    assert not {"archive db1", "back up present db1"} & set(restore("2 hours ago"))
     assert "No member leads now" in capsys.readouterr().out
 
 

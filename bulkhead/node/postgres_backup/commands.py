@@ -1,6 +1,7 @@
 """`postgres-backup due` runs every few minutes on each member (role pgbackrest). The member that leads makes
 the repositories ready and begins a backup when one is due. So a new leader makes the backup that the last one
-did not finish. `full` and `incr` make one now.
+did not finish. `full` and `incr` make one now, after any that runs. `before-restore` is an `incr` that
+deletes no old backup, because the restore may need the oldest one.
 
 It writes the results to STATE, for `bulkhead status` (cluster/backups.py).
 """
@@ -26,6 +27,7 @@ from bulkhead.node.postgres_backup.repository import BackupError, Repository
 
 DIRECTORY = Path(os.environ.get("RUNTIME_DIRECTORY", "/run/postgres-backup"))
 STATE, LOCK = DIRECTORY / "state.json", DIRECTORY / "lock"
+BEFORE_RESTORE = "before-restore"
 LOOK_SECONDS = 20
 LOOK = """
     SELECT NOT pg_is_in_recovery(), current_setting('data_directory'),
@@ -111,7 +113,7 @@ class Round:
             print(f"Begins a backup to {repository.name}: {kind}", flush=True)
             seen["running"] = {"kind": kind, "since": time.time()}
             look()
-            repository.back_up(kind, lost, look, LOOK_SECONDS)
+            repository.back_up(kind, lost, look, LOOK_SECONDS, expire=self._options.what != BEFORE_RESTORE)
             lost = None
             seen |= {"backups": [asdict(backup) for backup in repository.look()[0]], "lost_since": None}
         look()
@@ -134,7 +136,7 @@ def _last_state() -> dict[str, Any]:
 
 def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="postgres-backup", description=__doc__)
-    parser.add_argument("what", choices=("due", "full", "incr"))
+    parser.add_argument("what", choices=("due", "full", "incr", BEFORE_RESTORE))
     parser.add_argument("--stanza", required=True)
     parser.add_argument("--repository", action="append", required=True, help="name of a host or a bucket")
     parser.add_argument("--hour", type=int, required=True)
@@ -143,9 +145,9 @@ def main(arguments: list[str]) -> int:
     is_due = options.what == "due"
     with LOCK.open("w") as lock:
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(lock, fcntl.LOCK_EX | (fcntl.LOCK_NB if is_due else 0))
         except BlockingIOError:
-            return 0 if is_due else _refuse("a backup runs already")
+            return 0
         member = Member()
         try:
             member.look()

@@ -80,10 +80,12 @@ class Repository:
             str(segment),
         )
 
-    def back_up(self, kind: Kind, lost_since: int | None, look: Callable[[], None], every: float) -> None:
-        """Makes a backup, and calls `look` from time to time meanwhile."""
+    def back_up(
+        self, kind: Kind, lost_since: int | None, look: Callable[[], None], every: float, *, expire: bool
+    ) -> None:
+        """Makes a backup, and calls `look` from time to time meanwhile. `expire`: then deletes old ones."""
         mark = [f"--annotation=lost-since={lost_since}"] if lost_since else []
-        command = self._words("backup", f"--type={kind}", *mark)
+        command = self._words("backup", f"--type={kind}", *mark, *([] if expire else ["--no-expire-auto"]))
         with subprocess.Popen(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         ) as running:

@@ -22,14 +22,17 @@ from bulkhead.operations.restore.source import Backup
 from bulkhead.status import facts
 from bulkhead.status.facts import Node
 from bulkhead.status.units import byte_count
+from bulkhead.terminal.screen import clock
 
 PROGRAM = "/usr/local/lib/bulkhead/database-restore"
+BACKUP_UNIT = "postgres-backup@before-restore.service"
 POSTGRES = "runuser -u postgres --"
 NOT_THERE = 127
 
 LOOK_SECONDS = 120.0  # a repository in the cloud answers slowly
 STOP_SECONDS = 300.0
 POLL_SECONDS = 2.0
+PROGRESS_SECONDS = 30
 WORDS = {"recovering": "replays the changes since the backup", "checking": "checks tables and indexes"}
 # A host that does not answer for so long is lost; its restore continues without this machine.
 PATIENCE_SECONDS = 120.0
@@ -52,6 +55,8 @@ class Databases(Protocol):
     def look(self) -> Mapping[str, Member]: ...
 
     def archive_present(self, host: str) -> None: ...
+
+    def back_up_present(self, host: str, note: Callable[[str], None]) -> str: ...
 
     def stop(self, host: str) -> None: ...
 
@@ -104,6 +109,35 @@ class RealDatabases:
     def archive_present(self, host: str) -> None:
         """Everything up to now is in the repository, with a commit that is later than any wanted time."""
         self._act(host, f"{PROGRAM} archive", LOOK_SECONDS)
+
+    def back_up_present(self, host: str, note: Callable[[str], None]) -> str:
+        """Makes a backup on the leader, and returns its label."""
+        self._act(host, f"systemctl start --no-block {BACKUP_UNIT}", 60)
+        began = reported = time.monotonic()
+
+        def look() -> Mapping[str, str]:
+            nonlocal reported
+            if time.monotonic() - reported >= PROGRESS_SECONDS:
+                reported = time.monotonic()
+                note(f"{clock(reported - began)}  the backup runs")
+            show = f"systemctl show --property Job,Result {BACKUP_UNIT}"
+            printed = self.connections.run(self._hosts[host], show, timeout_seconds=60).stdout
+            return dict(line.split("=", 1) for line in printed.splitlines())
+
+        unit = look_until(look, lambda unit: not unit["Job"], seconds=float("inf"), poll_seconds=POLL_SECONDS)
+        state = self._nodes()[host].backups
+        repositories = state.repositories if state else ()
+        if unit["Result"] != "success" or not repositories:
+            # `bulkhead status` reports the error. A failed unit would be a second finding.
+            self._act(host, f"systemctl reset-failed {BACKUP_UNIT} || true", 60)
+            errors = (f"{each.name}: {each.error}" for each in repositories if each.error)
+            log = f"sudo journalctl -n 50 -u {BACKUP_UNIT}"
+            raise HostError(
+                host,
+                f"the backup failed ({next(errors, unit['Result'])}).",
+                mend=f"{ssh_command(self._hosts[host])} {log}",
+            )
+        return repositories[0].backups[-1].label
 
     def stop(self, host: str) -> None:
         # Masked, so that neither a boot nor a converge starts a member with the old data. After the stop: a

@@ -18,7 +18,7 @@ from typing import Any
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.problem import listed
-from bulkhead.errors import FATAL, CancelledError, Error, FailedError, RefusedError, SettingsError
+from bulkhead.errors import FATAL, CancelledError, Error, FailedError, HostError, RefusedError, SettingsError
 from bulkhead.operations.base import Operation
 from bulkhead.operations.deploy.resume import read
 from bulkhead.operations.restore import history, plan
@@ -38,6 +38,7 @@ class RestoreRequest:
     to: str | None = None
     resume: bool = False
     back: bool = False
+    no_backup: bool = False
 
 
 def operate(operation: Operation, connections: Connections, request: RestoreRequest) -> None:
@@ -63,7 +64,7 @@ def run(
                 f"The restore to {moment_of(left.plan.at)} by {left.by} was interrupted: {left.stands}.",
                 mend=ways_on(left),
             )
-        _begin(operation, databases, request.to, past)
+        _begin(operation, databases, request.to, past, with_backup=not request.no_backup)
         return
     if left is None:
         raise RefusedError("No restore was interrupted.", mend="See what runs: bulkhead status")
@@ -84,7 +85,14 @@ def ways_on(left: Progress) -> str:
     return f"Continue it: {RESUME}{undo}"
 
 
-def _begin(operation: Operation, databases: Databases, typed: str, past: Sequence[Sequence[Entry]]) -> None:
+def _begin(
+    operation: Operation,
+    databases: Databases,
+    typed: str,
+    past: Sequence[Sequence[Entry]],
+    *,
+    with_backup: bool,
+) -> None:
     moment = parse(typed, datetime.now(UTC).astimezone())
     members = databases.look()
     planned, source = make_plan(secrets.token_hex(4), moment, members, history.branches(past))
@@ -94,8 +102,32 @@ def _begin(operation: Operation, databases: Databases, typed: str, past: Sequenc
     environment = operation.inventory.environment_name
     for line in plan.lines(planned, source, moment, environment, members[planned.host].now):
         operation.say(line)
-    if operation.is_wanted("This replaces the data of all members.", answer=environment):
-        _perform(operation, databases, planned, ())
+    leader = planned.leader if with_backup else None
+    if leader is not None:
+        operation.say(f"  first       {leader} backs up the present data; --no-backup skips that")
+    if not operation.is_wanted("This replaces the data of all members.", answer=environment):
+        return
+    if leader is not None:
+        _back_up_present(operation, databases, leader, planned)
+    _perform(operation, databases, planned, ())
+
+
+def _back_up_present(operation: Operation, databases: Databases, leader: str, planned: RestorePlan) -> None:
+    to = moment_of(planned.at).for_postgres.replace(".000000", "")
+    without = f"Restore without it: bulkhead db.restore --to '{to}' --no-backup"
+    operation.say(f"{leader} backs up the present data. The database still serves.")
+    try:
+        label = databases.back_up_present(leader, operation.say)
+    except KeyboardInterrupt:
+        raise CancelledError(
+            "Stopped (Ctrl-C) before the restore began. The backup continues.", mend=without
+        ) from None
+    except HostError as error:
+        raise FailedError(
+            f"{error.message} The restore has not begun.",
+            mend=f"{error.mend}\n  {without}" if error.mend else without,
+        ) from None
+    operation.say(f"The present data are in the backup {label}.")
 
 
 class _Journal:

@@ -45,6 +45,8 @@ def test_a_dropped_table_comes_back() -> None:
         new = wait_until_whole()
         time.sleep(1)  # rows after
     assert "accepts writes" in printed
+    (first,) = [each for each in backups(new) if f"are in the backup {each['label']}." in printed]
+    assert first["timestamp"]["start"] >= dropped
     kept = numbers.until(dropped)
     assert len(kept) > 20
     assert max(numbers.acknowledged.values()) > restored, "the client writes again, without a restart"
