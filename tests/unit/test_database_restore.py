@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from bulkhead.node.database_restore import drill, patroni_state, recovery
+from bulkhead.node.database_restore.host import HostError
 from bulkhead.node.database_restore.place import CLUSTER, Place
 
 # Real output of PostgreSQL 17.
@@ -126,3 +127,20 @@ def test_a_drill_knows_the_backups_that_a_restore_has_undone(tmp_path, timeline,
     (tmp_path / "00000002.history").write_text(failover)
     (tmp_path / "0000000A.history").write_text(f"{failover}\n2\t0/10000028\tbefore 2026-12-22 14:37:21+00\n")
     assert drill.is_undone(backup, tmp_path) == undone
+
+
+def test_a_drill_takes_a_time_since_the_last_backup_and_never_one_before_a_restore(tmp_path):
+    (tmp_path / "00000002.history").write_text("1\t0/2000000\tbefore 2026-12-22 14:37:21+00\n")
+    old, undone, new = (
+        {"timestamp": {"stop": ended}, "archive": {"stop": f"{timeline:08X}"}, "lsn": {"stop": end}}
+        for ended, timeline, end in ((100, 1, "0/1000000"), (1000, 1, "0/3000000"), (1200, 2, "0/4000000"))
+    )
+    backup, at = drill.target_of([old, undone, new], tmp_path, 2000)
+    assert backup is new
+    assert 1200 < at <= 2000 - drill.ARCHIVED_SECONDS
+    assert drill.target_of([old, new], tmp_path, 1210)[0] is old
+    assert drill.target_of([old, undone, new], tmp_path, 1210) == (new, 1211)
+    with pytest.raises(HostError, match="no backup since the last restore"):
+        drill.target_of([old, undone], tmp_path, 1210)
+    with pytest.raises(HostError, match="no backup yet"):
+        drill.target_of([], tmp_path, 1210)

@@ -10,8 +10,9 @@ import json
 import random
 import subprocess
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -24,9 +25,11 @@ from bulkhead.node.files import replace
 RESULT = WORK / "drill.json"
 SPARE_BYTES = 2 * 10**9
 # Time for the leader's last changes to reach the repository.
-ARCHIVED_SECONDS = 120
+ARCHIVED_SECONDS = 130
 MARK = "SELECT extract(epoch FROM at) FROM bulkhead.marker"
 CHECK_SECONDS = 6 * 3600
+
+Backup = Mapping[str, Any]  # an entry of `pgbackrest info --output=json`
 
 
 def choose(place: Place, id: str) -> Wish:
@@ -35,24 +38,32 @@ def choose(place: Place, id: str) -> Wish:
     found = look(member)
     if found["problem"]:
         raise HostError(found["problem"])
-    latest = found["now"] - ARCHIVED_SECONDS
-    backups = [backup for backup in found["backups"] if backup["timestamp"]["stop"] < latest]
-    if not backups:
-        raise HostError("no backup is older than two minutes")
-    backup = backups[-1]
-    if is_undone(backup, member.data / "pg_wal"):
-        raise HostError("the first backup after the last restore must be two minutes old")
+    backup, at = target_of(found["backups"], member.data / "pg_wal", found["now"])
     needed = backup["info"]["size"] + SPARE_BYTES
     if found["free_bytes"] < needed:
         raise HostError(
             f"{needed / 1e9:.0f} GB of disk are needed, and {found['free_bytes'] / 1e9:.0f} GB are free"
         )
-    at = random.uniform(backup["timestamp"]["stop"] + 1, latest)  # noqa: S311 - no secret
+    if (wait := at + ARCHIVED_SECONDS - time.time()) > 0:
+        place.note(phase="waiting")
+        time.sleep(wait)  # a standby cannot see what the leader has archived
     target = datetime.fromtimestamp(int(at), UTC).strftime("%Y-%m-%d %H:%M:%S+00")
     return Wish(id, target, backup["label"], "latest")
 
 
-def is_undone(backup: Mapping[str, Any], wal: Path) -> bool:
+def target_of(backups: Sequence[Backup], wal: Path, now: float) -> tuple[Backup, float]:
+    """The backup and the time to restore. With only a new backup, the time is the present."""
+    usable = list(takewhile(lambda backup: not is_undone(backup, wal), reversed(backups)))
+    if not usable:
+        raise HostError(f"there is no backup {'since the last restore' if backups else 'yet'}")
+    latest = now - ARCHIVED_SECONDS
+    for backup in usable:
+        if (earliest := backup["timestamp"]["stop"] + 1) < latest:
+            return backup, random.uniform(earliest, latest)  # noqa: S311 - no secret
+    return usable[0], now + 1
+
+
+def is_undone(backup: Backup, wal: Path) -> bool:
     """Whether a restore went back to before this backup, going by the latest history file in `wal`."""
     history = max(wal.glob("*.history"), default=None)
     if history is None:

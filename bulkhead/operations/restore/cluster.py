@@ -33,7 +33,11 @@ LOOK_SECONDS = 120.0  # a repository in the cloud answers slowly
 STOP_SECONDS = 300.0
 POLL_SECONDS = 2.0
 PROGRESS_SECONDS = 30
-WORDS = {"recovering": "replays the changes since the backup", "checking": "checks tables and indexes"}
+WORDS = {
+    "waiting": "the backup is new: waits two minutes for later changes to be archived",
+    "recovering": "replays the changes since the backup",
+    "checking": "checks tables and indexes",
+}
 # A host that does not answer for so long is lost; its restore continues without this machine.
 PATIENCE_SECONDS = 120.0
 SERVE_SECONDS = 180.0

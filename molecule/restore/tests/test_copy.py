@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 from cluster import MEMBERS, bulkhead, connections, sql, wait_until_whole
 
+from bulkhead.config.places import project
 from tests.scenario import only_long
 
 pytestmark = only_long
@@ -22,7 +23,8 @@ def test_one_table_comes_back_from_a_copy() -> None:
     printed = bulkhead("db.restore", "--to", before, "--into", host, "--yes")
     try:
         (command,) = (line for line in printed.splitlines() if "pg_dump" in line)
-        subprocess.run(command.replace("TABLE", "orders"), shell=True, check=True, timeout=60)  # noqa: S602 - as typed
+        typed = command.replace("TABLE", "orders")
+        subprocess.run(typed, shell=True, check=True, timeout=60, cwd=project())  # noqa: S602 - as typed
         assert sql(leader, "SELECT count(*) FROM orders") == "1000"
         assert sql(leader, "SELECT count(*) FROM kept") == "1"
         listening = connections.run(MEMBERS[host], "ss -Hltn 'sport = :5432'").stdout

@@ -7,15 +7,9 @@ from datetime import UTC, datetime
 import pytest
 from cluster import APPLICATION, MEMBERS, backups, bulkhead, numbering, sql, wait_until_whole
 
-from tests.scenario import wait_until
+from tests.scenario import only_long, wait_until
 
 NUMBERS = f"SET ROLE {APPLICATION}; DROP TABLE IF EXISTS numbers; CREATE TABLE numbers (run text, number int)"
-
-
-@pytest.fixture(scope="module", autouse=True)
-def first_backup() -> None:
-    """It begins a minute after the first converge."""
-    wait_until(lambda: backups("db1"), 180, "there is a backup")
 
 
 @pytest.fixture(autouse=True)
@@ -54,3 +48,13 @@ def test_a_dropped_table_comes_back() -> None:
         rows = set(map(int, sql(member, "SELECT number FROM numbers WHERE run = 'drop'").split()))
         assert kept - rows == set(), f"rows that {member} lacks"
     assert new != leader
+
+
+@only_long
+def test_a_drill_right_after_a_restore() -> None:
+    leader = wait_until_whole()
+    timeline = sql(leader, "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)")
+    wait_until(
+        lambda: backups(leader)[-1]["archive"]["stop"].startswith(timeline), 60, "there is a new backup"
+    )
+    assert "tables and indexes are sound" in bulkhead("db.drill", "--yes")
