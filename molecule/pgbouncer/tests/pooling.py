@@ -70,7 +70,9 @@ def ask(url: str, statement: str) -> str:
 
 
 def leader() -> str:
-    (name,) = (name for name in MEMBERS if superuser(name, "SELECT pg_is_in_recovery()") == "f")
+    # After a switchover, the former leader does not answer for some seconds.
+    command = "cd / && sudo -u postgres psql -qtAc 'SELECT pg_is_in_recovery()' || true"
+    (name,) = (name for name in MEMBERS if on_node(name, command) == "f")
     return name
 
 
