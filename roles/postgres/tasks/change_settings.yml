@@ -15,5 +15,13 @@
   changed_when: true
   no_log: true
 
-- name: Wait until all members have read them
-  ansible.builtin.include_tasks: wait_for_round.yml
+# Patroni writes this file after it has applied the settings, and knows which of them need a restart.
+- name: Wait until all members have applied them
+  ansible.builtin.slurp:
+    src: "{{ __postgres_data_directory }}/patroni.dynamic.json"
+  register: __postgres_applied
+  vars:
+    __postgres_stored: "{{ __postgres_applied.content | default('') | b64decode | default('{}', true) | from_json }}"
+  until: __postgres_stored | combine(__postgres_cluster_settings, recursive=true) == __postgres_stored
+  retries: "{{ postgres_wait_seconds }}"
+  delay: 1

@@ -1,6 +1,6 @@
 ---
-# Patroni applies new settings in its next round, and only then reports which of them need a restart. `dcs_last_seen`
-# changes with each round.
+# Patroni reads its file before its next round, and reports a second later which settings need a restart. Requests for
+# /cluster advance `dcs_last_seen` too, so only the time of a whole round shows that there was one.
 - name: Read the time of Patroni's last round
   ansible.builtin.uri: &ask_patroni
     url: "{{ __postgres_rest_url }}/patroni"
@@ -11,6 +11,8 @@
 - name: Wait for Patroni's next round
   ansible.builtin.uri: *ask_patroni
   register: __postgres_round
-  until: __postgres_round.json.dcs_last_seen | default(0) > __postgres_last_round.json.dcs_last_seen
-  retries: "{{ 4 * postgres_loop_wait_seconds }}"
+  until: >-
+    __postgres_round.json.dcs_last_seen | default(0)
+    > __postgres_last_round.json.dcs_last_seen + postgres_loop_wait_seconds + 1
+  retries: "{{ 6 * postgres_loop_wait_seconds }}"
   delay: 1
