@@ -17,6 +17,7 @@ from cluster import (
     wait_until_whole,
 )
 
+from bulkhead.config.places import project
 from tests import bulk_load
 from tests.scenario import only_long, stays, wait_until
 
@@ -76,7 +77,7 @@ def lose(member: str) -> None:
 def type_what_status_says(words: str) -> None:
     command = found(words)
     assert command
-    subprocess.run(shlex.split(command), check=True, timeout=BACK_SECONDS)
+    subprocess.run(shlex.split(command), check=True, timeout=BACK_SECONDS, cwd=project())
 
 
 @only_long

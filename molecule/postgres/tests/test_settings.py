@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 import testinfra
 from cluster import (
-    APPLICATION,
     MEMBERS,
     Numbers,
     ask,
     converge,
     leader,
+    login,
     numbering,
     started,
     superuser,
@@ -45,7 +45,7 @@ def change(connections: int) -> tuple[str | None, dict[str, float], Numbers]:
     print(f"\n{len(numbers.acknowledged)} rows acknowledged, longest gap {numbers.longest_gap:.1f} s")
     assert not [each for each in ask("cluster")["members"] if "pending_restart" in each]
     assert {superuser(member, "SHOW max_connections") for member in MEMBERS} == {str(connections)}
-    limit = f"SELECT rolconnlimit FROM pg_roles WHERE rolname = '{APPLICATION}'"
+    limit = f"SELECT rolconnlimit FROM pg_roles WHERE rolname = '{login()['user']}'"
     assert superuser(leader() or "", limit) == str(connections // 4)
     assert numbers.missing(leader() or "") == set()
     assert numbers.longest_gap < 35  # the limit promised for a lost leader
