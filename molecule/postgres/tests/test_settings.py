@@ -27,7 +27,8 @@ from tests.scenario import only_long
 def databases(connections: int) -> list[dict[str, Any]]:
     """The inventory's databases with another budget. In practice it grows together with max_connections."""
     done = subprocess.run(["ansible-inventory", "--host", "db1"], check=True, capture_output=True, text=True)
-    return [{**each, "connections": connections} for each in json.loads(done.stdout)["postgres_databases"]]
+    budget = {"connections": connections, "limit": connections}
+    return [each | budget for each in json.loads(done.stdout)["postgres_databases"]]
 
 
 def change(connections: int) -> tuple[str | None, dict[str, float], Numbers]:
