@@ -84,8 +84,8 @@ def test_a_bucket(bucket: None) -> None:
         with restored(at) as host:
             assert superuser(host, "SELECT count(*) FROM in_a_bucket", COPY) == "1000"
         again = converge("-e", json.dumps(BUCKET))
-        # The builder has no part in it.
-        assert again.stdout.count("changed=0") == len(MEMBERS), again.stdout[-4000:]
+        # Also two load balancers. The builder has no part in it.
+        assert again.stdout.count("changed=0") == len(MEMBERS) + 2, again.stdout[-4000:]
     finally:
         back = converge()
     assert back.returncode == 0, back.stdout[-4000:]

@@ -55,3 +55,5 @@ def test_members_take_more_memory_and_lose_no_row():
     assert done.returncode == 0, done.stdout[-4000:]
     assert {superuser(member, "SHOW shared_buffers") for member in MEMBERS} == {"256MB"}
     assert rows.lacking(numbers()) == set()
+    back = converge("--tags", "postgres")
+    assert back.returncode == 0, back.stdout[-4000:]
