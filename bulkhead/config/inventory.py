@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 from bulkhead.config.ansible_values import first_template, in_clear, is_secret, resolved
 from bulkhead.config.defaults import completed
 from bulkhead.config.kept_inventory import kept
-from bulkhead.config.places import FILES, ansible_environment, project
+from bulkhead.config.places import FILES, INSTALLED, ansible_environment, project
 from bulkhead.config.sizes import Node, nodes_of
 from bulkhead.errors import SettingsError
 
@@ -153,7 +153,7 @@ def store_of(inventory: Inventory | Host) -> Path:
 def load() -> Inventory:
     """Reads the inventory that ansible.cfg or ANSIBLE_INVENTORY names."""
     data = in_clear(kept(_run_ansible_inventory, FILES))
-    return from_data(data, sources=_sources())
+    return from_data(data, sources=_shown_sources())
 
 
 def from_data(data: Mapping[str, Any], *, sources: str) -> Inventory:
@@ -208,7 +208,7 @@ def _run_ansible_inventory() -> Mapping[str, Any]:
         )
     except subprocess.TimeoutExpired:
         raise SettingsError(
-            f"ansible-inventory did not answer within {TIMEOUT_SECONDS} s ({_sources()}).",
+            f"ansible-inventory did not answer within {TIMEOUT_SECONDS} s ({_shown_sources()}).",
             mend="Try `ansible-inventory --list` by hand. A dynamic inventory or the vault may be waiting.",
         ) from None
     if done.returncode != 0:
@@ -242,7 +242,7 @@ def _explained(stderr: str) -> SettingsError:
         )
     return SettingsError(
         f"ansible-inventory failed: {message}",
-        mend=f"The inventory is {_sources()}. To use another, set ANSIBLE_INVENTORY.",
+        mend=f"The inventory is {_shown_sources()}. To use another, set ANSIBLE_INVENTORY.",
     )
 
 
@@ -257,6 +257,13 @@ def _variable_files() -> Iterator[Path]:
 
 def _no_lab() -> SettingsError:
     return SettingsError("The lab does not exist yet: it has no keys.", mend="Run `bulkhead lab.up`.")
+
+
+def _shown_sources() -> str:
+    """For messages: without the files of an installed Bulkhead, which operators do not edit."""
+    sources = _sources().split(",")
+    own = [source for source in sources if not (INSTALLED and Path(source).is_relative_to(FILES))]
+    return ",".join(own or sources)
 
 
 def _sources() -> str:
@@ -307,7 +314,7 @@ def _required(host: Host, variable: str, kind: type[Any]) -> Any:
     if variable not in host.variables:
         raise SettingsError(
             f"{variable} is not set for host {host.name}.",
-            mend=f"Set it in group_vars/all of the inventory {_sources()}. In the lab: bulkhead lab.up",
+            mend=f"Set it in group_vars/all of the inventory {_shown_sources()}. In the lab: bulkhead lab.up",
         )
     value = host.literal(variable)
     if not isinstance(value, kind):

@@ -253,3 +253,15 @@ def test_an_answer_that_is_not_json_is_not_shown(monkeypatch: pytest.MonkeyPatch
     with pytest.raises(SettingsError) as caught:
         load_with(FakeAnsible("password: TOP SECRET"), monkeypatch)
     assert "TOP SECRET" not in str(caught.value)
+
+
+def test_messages_do_not_name_the_files_of_an_installed_package(monkeypatch, tmp_path):
+    monkeypatch.setattr(inventories, "INSTALLED", True)
+    monkeypatch.setenv("BULKHEAD_PROJECT", str(tmp_path))
+    monkeypatch.delenv("BULKHEAD_STATE", raising=False)
+    shop = tmp_path / "inventories/shop"
+    shop.mkdir(parents=True)
+    (shop / "hosts.yml").write_text("all: {hosts: {web1: {ansible_host: 192.0.2.1}}}")
+    monkeypatch.setenv("ANSIBLE_INVENTORY", f"{inventories.FILES}/inventories/shared,{shop}")
+    with pytest.raises(SettingsError, match=r"of the inventory inventories/shop\. "):
+        inventories.load()
