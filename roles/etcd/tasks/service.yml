@@ -1,7 +1,7 @@
 ---
 # In a new cluster, members answer only when a quorum is running. So all start at the same time, without waiting here.
 - name: Start etcd
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: etcd.service
     enabled: true
     state: started

@@ -4,7 +4,7 @@
   ansible.builtin.meta: flush_handlers
 
 - name: Start the services in front of the pools
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: "{{ item }}"
     enabled: true
     state: started

@@ -1,6 +1,6 @@
 ---
 - name: Start the socket for HAProxy's log
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: haproxy-log.socket
     enabled: true
     state: started
@@ -8,7 +8,7 @@
   when: not __haproxy_bare
 
 - name: Start HAProxy
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: haproxy.service
     enabled: true
     state: started

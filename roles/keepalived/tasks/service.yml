@@ -10,7 +10,7 @@
   register: __keepalived_laid
 
 - name: Start the guard
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: bulkhead-address-guard.service
     enabled: true
     state: started
@@ -18,7 +18,7 @@
   register: __keepalived_guarding
 
 - name: Start keepalived
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: keepalived.service
     enabled: true
     state: started
@@ -26,7 +26,7 @@
   register: __keepalived_start
 
 - name: Check the addresses every minute
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: bulkhead-lb-invariants.timer
     enabled: true
     state: started

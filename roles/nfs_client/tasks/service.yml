@@ -1,6 +1,6 @@
 ---
 - name: Start the automounts of the volumes
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: "{{ volume.unit }}.automount"
     enabled: true
     state: started

@@ -1,6 +1,6 @@
 ---
 - name: Mount the volumes
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: "{{ volume.unit }}"
     enabled: true
     state: started
@@ -12,7 +12,7 @@
     label: "{{ volume.id }}"
 
 - name: Start the NFS server
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: nfs-server.service
     enabled: true
     state: started

@@ -37,7 +37,7 @@
   register: __pgbackrest_server_files
 
 - name: Start the repository's server
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: pgbackrest.service
     enabled: true
     state: started

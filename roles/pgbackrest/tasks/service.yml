@@ -1,7 +1,7 @@
 ---
 # The first backup follows a minute later, so that this run need not wait for it.
 - name: Start the timer of the backups
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: postgres-backup.timer
     enabled: true
     state: started

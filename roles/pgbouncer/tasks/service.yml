@@ -1,6 +1,6 @@
 ---
 - name: Start PgBouncer
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: pgbouncer.service
     enabled: true
     state: started

@@ -1,6 +1,6 @@
 ---
 - name: Start Patroni
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: patroni.service
     enabled: true
     state: started
@@ -9,7 +9,7 @@
   register: __postgres_start
 
 - name: Start the service that clones members which cannot catch up
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: postgres-watch.service
     enabled: true
     state: started

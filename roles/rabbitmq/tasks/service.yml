@@ -2,7 +2,7 @@
 # The start ends when the broker serves. All start at the same time, because new brokers must find each other, and after
 # a power loss each waits for the others.
 - name: Start RabbitMQ
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: rabbitmq-server.service
     enabled: true
     state: started
@@ -71,7 +71,7 @@
   when: not __rabbitmq_bare and __rabbitmq_cluster is not skipped
 
 - name: Start the service that keeps clients away from brokers without a majority
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: rabbitmq-watch.service
     enabled: true
     state: started

@@ -7,7 +7,7 @@
   changed_when: __repository_ssh_ensured.stdout == 'changed'
 
 - name: Start the socket for sessions
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: "{{ __repository_ssh_unit }}-session.socket"
     enabled: true
     state: started
@@ -16,7 +16,7 @@
   register: __repository_ssh_socket_start
 
 - name: Start sshd
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: repository-sshd.service
     enabled: true
     state: started

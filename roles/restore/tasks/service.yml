@@ -1,6 +1,6 @@
 ---
 - name: Start the timers
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: "{{ item }}.timer"
     enabled: true
     state: started

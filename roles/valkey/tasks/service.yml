@@ -1,6 +1,6 @@
 ---
 - name: Start the service that gives Valkey its role
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: valkey-watch.service
     enabled: true
     state: started
@@ -9,7 +9,7 @@
   register: __valkey_watch_start
 
 - name: Start Valkey
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: valkey-server.service
     enabled: true
     state: started

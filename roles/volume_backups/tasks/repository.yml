@@ -30,7 +30,7 @@
   register: __volume_backups_server_files
 
 - name: Start restic's server
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: restic-rest-server.service
     enabled: true
     state: started

@@ -1,7 +1,7 @@
 ---
 # The first backup begins at once, in the background.
 - name: Start the timers
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: "{{ item }}.timer"
     enabled: true
     state: started
