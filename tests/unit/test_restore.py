@@ -14,7 +14,7 @@ from cluster_fakes import inventory as plain_inventory
 from bulkhead.cluster import history as shared_history
 from bulkhead.cluster import patroni
 from bulkhead.config.inventory import Inventory
-from bulkhead.errors import CancelledError, FailedError, HostError, RefusedError
+from bulkhead.errors import CancelledError, FailedError, HostError, OvertakenError, RefusedError
 from bulkhead.operations.base import Operation
 from bulkhead.operations.restore.cluster import follows
 from bulkhead.operations.restore.plan import Member, RestorePlan
@@ -194,6 +194,12 @@ def test_without_its_backup_nothing_stops_and_the_suggested_command_restores(
     *_, to, flag = shlex.split(stopped.value.mend)
     assert flag == "--no-backup"
     assert restore(to, no_backup=True) == [step for step in WHOLE if step != "back up present db1"]
+
+
+def test_an_overtaken_restore_does_not_suggest_to_skip_the_backup(restore, databases):
+    databases.failing["back up present db1"] = OvertakenError("db1", "a newer operation has changed it.")
+    with pytest.raises(OvertakenError):
+        restore("2 hours ago")
 
 
 @pytest.mark.parametrize("step", range(2, len(WHOLE)))

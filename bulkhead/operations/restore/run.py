@@ -122,6 +122,8 @@ def _back_up_present(operation: Operation, databases: Databases, leader: str, pl
         raise CancelledError(
             "Stopped (Ctrl-C) before the restore began. The backup continues.", mend=without
         ) from None
+    except FATAL:
+        raise
     except HostError as error:
         raise FailedError(
             f"{error.message} The restore has not begun.",
