@@ -1,23 +1,27 @@
 """Starts and enables a unit of systemd. Asks systemd first, and calls `ansible.builtin.systemd_service` only
 if there is something to do: that module has to be sent to the host, and runs several commands (ADR 9).
 
-It takes the module's arguments. The result has no `status`.
+It takes the module's arguments. The result has no `status`. If the unit's files have changed since systemd
+read them, as after an interrupted run, systemd reads them again first.
 """
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
 from typing import Any
 
 from ansible.plugins.action import ActionBase
 
-# For each argument and value, the line of `systemctl show` that proves it.
+# For each argument and value, the lines of `systemctl show` that prove it.
 PROOFS = {
-    ("state", "started"): "ActiveState=active",
-    ("enabled", True): "UnitFileState=enabled",
-    ("daemon_reload", False): "LoadState=loaded",
+    ("state", "started"): {"ActiveState=active"},
+    ("enabled", True): {"UnitFileState=enabled"},
+    ("enabled", False): {"UnitFileState=disabled", "LoadState=not-found"},
+    ("daemon_reload", False): {"NeedDaemonReload=no"},
+    ("no_block", True): {"LoadState=loaded"},
 }
+PROPERTIES = "LoadState,ActiveState,UnitFileState,NeedDaemonReload"
+OUTDATED = "NeedDaemonReload=yes"
 
 
 class ActionModule(ActionBase):
@@ -26,19 +30,18 @@ class ActionModule(ActionBase):
 
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         result: dict[str, Any] = super().run(tmp, task_vars)
-        if self._is_done(self._task.args):
+        arguments = dict(self._task.args)
+        lines = self._show(arguments["name"])
+        if OUTDATED in lines:
+            arguments["daemon_reload"] = True
+        # The unit comes first. An empty line separates the service of a timer from it.
+        own = set(lines[: lines.index("")] if "" in lines else lines)
+        if all(own & PROOFS.get(wish, set()) for wish in arguments.items() if wish[0] != "name"):
             return {**result, "changed": False}
-        return {**result, **self._execute_module("ansible.builtin.systemd_service", task_vars=task_vars)}
+        module = "ansible.builtin.systemd_service"
+        return {**result, **self._execute_module(module, module_args=arguments, task_vars=task_vars)}
 
-    def _is_done(self, arguments: Mapping[str, Any]) -> bool:
-        wanted = {PROOFS.get(argument) for argument in arguments.items() if argument[0] != "name"}
-        if None in wanted:
-            return False
-        show = [
-            "systemctl",
-            "show",
-            "--property=LoadState,ActiveState,UnitFileState",
-            "--",
-            arguments["name"],
-        ]
-        return wanted <= set(self._low_level_execute_command(shlex.join(show))["stdout_lines"])
+    def _show(self, unit: str) -> list[str]:
+        units = [unit, f"{unit.removesuffix('.timer')}.service"] if unit.endswith(".timer") else [unit]
+        command = shlex.join(["systemctl", "show", f"--property={PROPERTIES}", "--", *units])
+        return list(self._low_level_execute_command(command)["stdout_lines"])

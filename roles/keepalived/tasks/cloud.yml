@@ -18,10 +18,9 @@
   register: __keepalived_cloud_files
 
 - name: Start it
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: bulkhead-cloud-addresses.service
     enabled: true
     state: started
-    daemon_reload: true # an interrupted run may have left a new unit
   when: not __keepalived_cloud_unwritten
   register: __keepalived_clouded

@@ -1,11 +1,10 @@
 ---
 # Must run before addresses move here: conntrack must see each connection from its start.
 - name: Load the hand-over rules at each boot
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: bulkhead-hand-over.service
     enabled: true
     state: started
-    daemon_reload: true # always: an interrupted run may have left new units
   when: not __keepalived_unwritten
   register: __keepalived_laid
 

@@ -11,10 +11,9 @@
   register: __keepalived_witness_files
 
 - name: Start the witness
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: bulkhead-address-witness.service
     enabled: true
     state: started
-    daemon_reload: true # an interrupted run may have left a new unit
   when: not __keepalived_witness_unwritten
   register: __keepalived_witnessing

@@ -1,7 +1,7 @@
 ---
 # Called when no host of the application has settings for PgBouncer any more (playbooks/old_logins.yml).
 - name: Do not start PgBouncer with the host
-  ansible.builtin.systemd_service:
+  bulkhead_service:
     name: pgbouncer.service
     enabled: false
   failed_when: false # most hosts never had it
