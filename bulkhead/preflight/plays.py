@@ -24,10 +24,16 @@ class Play:
     variables: frozenset[str] = frozenset()
 
 
+def read_yaml(file: Path) -> Any:
+    """With libyaml if PyYAML has it, which is ten times as fast."""
+    loader = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
+    return yaml.load(file.read_text(encoding="utf-8"), Loader=loader)  # noqa: S506  # both are safe
+
+
 def plays_of(playbook: Path, root: Path) -> list[Play]:
     """All plays of a playbook and of the playbooks it imports, in order."""
     found: list[Play] = []
-    for entry in yaml.safe_load(playbook.read_text(encoding="utf-8")) or []:
+    for entry in read_yaml(playbook) or []:
         imported = next((entry[key] for key in _IMPORT_PLAYBOOK if key in entry), None)
         if imported is not None:
             found += plays_of(playbook.parent / imported, root)

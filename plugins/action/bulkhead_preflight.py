@@ -26,7 +26,7 @@ from bulkhead.config.problem import Problem, listed
 from bulkhead.config.secrets import NAMES as SECRET_NAMES
 from bulkhead.preflight.check import check
 from bulkhead.preflight.cluster import Cluster
-from bulkhead.preflight.plays import plays_of
+from bulkhead.preflight.plays import plays_of, read_yaml
 
 try:
     from ansible._internal._datatag._tags import Origin
@@ -222,7 +222,7 @@ def _options(use: str) -> Mapping[str, Any]:
     for name in ("argument_specs.yml", "argument_specs.yaml"):
         path = FILES / "roles" / role / "meta" / name
         if path.exists():
-            specs = yaml.safe_load(path.read_text(encoding="utf-8"))
+            specs = read_yaml(path)
             return specs["argument_specs"].get(entry_point or "main", {}).get("options") or {}
     return {}
 
