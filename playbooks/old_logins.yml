@@ -5,30 +5,6 @@
   hosts: databases:brokers:caches:workers:app_servers
   gather_facts: false
   tasks:
-    - name: Lock the old logins to PostgreSQL
-      ansible.builtin.include_role:
-        name: postgres
-        tasks_from: old_logins.yml
-      when: inventory_hostname in groups[databases_group] and __old_logins_end
-
-    - name: Remove the old logins to etcd
-      ansible.builtin.include_role:
-        name: etcd
-        tasks_from: old_logins.yml
-      when: inventory_hostname in groups[databases_group] and __old_logins_end
-
-    - name: Remove the old logins to the brokers
-      ansible.builtin.include_role:
-        name: rabbitmq
-        tasks_from: old_logins.yml
-      when: inventory_hostname in groups[brokers_group] | default([]) and __old_logins_end
-
-    - name: Remove the old logins to the cache
-      ansible.builtin.include_role:
-        name: valkey
-        tasks_from: old_logins.yml
-      when: inventory_hostname in groups[caches_group] | default([]) and __old_logins_end
-
     - name: End PgBouncer if the application no longer uses it
       ansible.builtin.include_role:
         name: pgbouncer
@@ -36,8 +12,35 @@
       when: >-
         inventory_hostname in groups[databases_group] and pgbouncer_databases | default([]) | length == 0
         and __everyone_has_new_logins
+
+    - name: Skip the rest without a rotation
+      ansible.builtin.meta: end_play
+      when: login_suffix | length + previous_passwords | length == 0
+
+    - name: Lock the old logins to PostgreSQL
+      ansible.builtin.include_role:
+        name: postgres
+        tasks_from: old_logins.yml
+      when: inventory_hostname in groups[databases_group] and __everyone_has_new_logins
+
+    - name: Remove the old logins to etcd
+      ansible.builtin.include_role:
+        name: etcd
+        tasks_from: old_logins.yml
+      when: inventory_hostname in groups[databases_group] and __everyone_has_new_logins
+
+    - name: Remove the old logins to the brokers
+      ansible.builtin.include_role:
+        name: rabbitmq
+        tasks_from: old_logins.yml
+      when: inventory_hostname in groups[brokers_group] | default([]) and __everyone_has_new_logins
+
+    - name: Remove the old logins to the cache
+      ansible.builtin.include_role:
+        name: valkey
+        tasks_from: old_logins.yml
+      when: inventory_hostname in groups[caches_group] | default([]) and __everyone_has_new_logins
   vars:
-    __old_logins_end: "{{ login_suffix | length + previous_passwords | length > 0 and __everyone_has_new_logins }}"
     __everyone_has_new_logins: >-
       {{ ansible_limit is not defined and not ansible_check_mode
          and ansible_play_hosts_all | difference(ansible_play_hosts) | length == 0

@@ -6,7 +6,7 @@
   tasks:
     # Others trust the place of the backups already.
     - name: Give filers the cluster's CA
-      ansible.builtin.import_role:
+      ansible.builtin.include_role:
         name: pki
       when: inventory_hostname in groups[filers_group] | default([]) and volume_backups_volumes | length > 0
 

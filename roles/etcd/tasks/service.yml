@@ -15,7 +15,7 @@
   loop: "{{ etcd_members | map(attribute='name') }}"
   loop_control:
     loop_var: __etcd_joining
-  when: not __etcd_bare and __etcd_joins and inventory_hostname == __etcd_joining
+  when: inventory_hostname == __etcd_joining and not __etcd_bare and __etcd_joins
 
 - name: Wait until the member serves
   ansible.builtin.uri:

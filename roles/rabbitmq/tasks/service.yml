@@ -15,7 +15,7 @@
   loop: "{{ rabbitmq_members | map(attribute='name') }}"
   loop_control:
     loop_var: __rabbitmq_joining
-  when: not ansible_check_mode and __rabbitmq_joins and inventory_hostname == __rabbitmq_joining
+  when: inventory_hostname == __rabbitmq_joining and not ansible_check_mode and __rabbitmq_joins
 
 - name: Wait until all brokers of this run are in the cluster
   ansible.builtin.command:
