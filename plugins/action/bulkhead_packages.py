@@ -1,5 +1,5 @@
 """Installs missing Debian packages. Checks with dpkg first, because apt needs about a second of CPU for each
-role and host to find nothing to do.
+role and host to find nothing to do. A run asks dpkg once for each host, and again if a package is missing.
 
 Never upgrades installed packages, like `state: present`.
 
@@ -10,8 +10,12 @@ Never upgrades installed packages, like `state: present`.
 from __future__ import annotations
 
 import shlex
+from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
+from ansible import constants
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
@@ -33,12 +37,14 @@ class ActionModule(ActionBase):
         names = [name] if isinstance(name, str) else name
         if not names or not all(isinstance(each, str) for each in names):
             raise AnsibleActionFail(f"name must be a package name or a list of them, not {name!r}")
-        query = ["dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package}\\n", *names]
-        # dpkg-query exits with 1 if it does not know a package.
-        lines = self._low_level_execute_command(shlex.join(query))["stdout_lines"]
-        if set(names) <= {line.partition(" ")[2] for line in lines if line.partition(" ")[0] == INSTALLED}:
-            result["changed"] = False
-            return result
+        record = self._record(task_vars or {})
+        if set(names) <= set(record.read_text().split() if record.exists() else ()):
+            return {**result, "changed": False}
+        installed = self._installed()
+        if set(names) <= installed:
+            record.write_text("\n".join(installed))
+            return {**result, "changed": False}
+        record.unlink(missing_ok=True)  # apt may remove others
         arguments = {"install_recommends": False, "update_cache": True, **self._task.args}
         for valid_seconds in (DAY_SECONDS, 0):
             answer = self._execute_module(
@@ -50,3 +56,13 @@ class ActionModule(ActionBase):
                 break
         result.update(answer)
         return result
+
+    def _record(self, task_vars: Mapping[str, Any]) -> Path:
+        """The file with the host's packages. Ansible removes it at the end of the run."""
+        host = self._task.delegate_to or task_vars.get("inventory_hostname")
+        return Path(constants.DEFAULT_LOCAL_TMP) / f"bulkhead-packages-{quote(str(host), safe='')}"
+
+    def _installed(self) -> set[str]:
+        query = ["dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package}\\n"]
+        lines = self._low_level_execute_command(shlex.join(query))["stdout_lines"]
+        return {line.partition(" ")[2] for line in lines if line.partition(" ")[0] == INSTALLED}

@@ -20,10 +20,11 @@ spec.loader.exec_module(plugin)
 
 
 @pytest.fixture
-def run(monkeypatch: pytest.MonkeyPatch) -> Any:
+def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Any:
     """Runs the plugin on a host where dpkg prints `told`. Returns the result and apt's arguments."""
+    monkeypatch.setattr(plugin.constants, "DEFAULT_LOCAL_TMP", str(tmp_path))
 
-    def go(told: list[str], fails: int = 0, **arguments: Any) -> tuple[dict[str, Any], list[dict[str, Any]]]:
+    def go(told: list[str], fails: int = 0, host: str = "lb1", **arguments: Any) -> tuple[Any, list[Any]]:
         given: list[dict[str, Any]] = []
 
         def execute(_: Any, module: str, module_args: dict[str, Any], **__: Any) -> dict[str, Any]:
@@ -35,8 +36,8 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Any:
         monkeypatch.setattr(ActionBase, "_execute_module", execute)
         monkeypatch.setattr(ActionBase, "_low_level_execute_command", lambda *_: {"stdout_lines": told})
         action = plugin.ActionModule.__new__(plugin.ActionModule)
-        action._task = SimpleNamespace(args=arguments)
-        return action.run(task_vars={}), given
+        action._task = SimpleNamespace(args=arguments, delegate_to=None)
+        return action.run(task_vars={"inventory_hostname": host}), given
 
     return go
 
@@ -59,6 +60,14 @@ def test_apt_is_asked_when_something_lacks(run: Any, told: list[str]) -> None:
     assert arguments["name"] == ["haproxy", "python3"]
     assert arguments["policy_rc_d"] == 101
     assert arguments["update_cache"] is True
+
+
+def test_a_run_remembers_the_packages_of_each_host_until_it_installs_one(run: Any) -> None:
+    run(["installed haproxy", "installed openssl"], name="haproxy")
+    assert run([], name="openssl") == ({"changed": False}, [])
+    assert run([], host="lb2", name="openssl")[0] == {"changed": True}
+    assert run([], name="keepalived")[0] == {"changed": True}
+    assert run([], name="openssl")[0] == {"changed": True}
 
 
 def test_an_index_of_today_is_tried_and_a_new_one_fetched_when_it_fails(run: Any) -> None:
