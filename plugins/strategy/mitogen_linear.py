@@ -28,6 +28,8 @@ from ansible._internal._templating._jinja_bits import AnsibleEnvironment
 from ansible.executor.process.worker import WorkerProcess
 from ansible.plugins.loader import filter_loader, test_loader
 from ansible.vars import manager
+from ansible.vars.hostvars import HostVars
+from ansible_mitogen.mixins import ActionModuleMixin
 from jinja2.environment import TemplateExpression
 
 DOCUMENTATION = """
@@ -185,6 +187,8 @@ class Worker(WorkerProcess):
             "assert", "debug", "fail", "include_role", "include_tasks", "set_fact", "validate_argument_spec",
         )
     )  # fmt: skip
+    # These may know the answer from an earlier task. If not, their first step is a command on the host.
+    remembering = frozenset(("bulkhead_packages",))
 
     def start(self):
         if not self._ran_here():
@@ -192,7 +196,7 @@ class Worker(WorkerProcess):
 
     def _ran_here(self):
         task = self._task
-        whole = task.action in self.actions
+        whole = task.action in self.actions | self.remembering
         if task.async_val or not (whole or task.when or task.loop is not None):
             return False
         if any(word in f"{task.when}{task.loop}{task.args}" for word in ("lookup(", "query(", "q(")):
@@ -209,6 +213,8 @@ class Worker(WorkerProcess):
                 self._task.loop_control.post_validate = _needs_process
         output = sys.stdout, sys.stderr
         sys.stdout, sys.stderr = map(Output, output)
+        command = ActionModuleMixin._low_level_execute_command
+        ActionModuleMixin._low_level_execute_command = _needs_process
         try:
             with self._context():
                 self._run()
@@ -218,6 +224,7 @@ class Worker(WorkerProcess):
             return False
         finally:
             sys.stdout, sys.stderr = output
+            ActionModuleMixin._low_level_execute_command = command
 
     def _context(self):
         if hasattr(TaskContext, "create"):  # from ansible-core 2.21 on
@@ -250,6 +257,30 @@ def group_vars_once():
     if constants.VARIABLE_PLUGINS_ENABLED == ["host_group_vars"]:
         for name in ("get_vars_from_inventory_sources", "get_vars_from_path"):
             setattr(manager, name, once(getattr(manager, name)))
+
+
+def hostvars_once():
+    """Each access to `hostvars[host]` collects all variables of that host. They cannot change while a task
+    runs, so here that happens once for each task."""
+    read, run = HostVars.raw_get, WorkerProcess._run
+
+    def _run(self):
+        known = {}
+
+        def raw_get(hostvars, host_name):
+            if not isinstance(host_name, str) or host_name not in hostvars:
+                return read(hostvars, host_name)
+            if host_name not in known:
+                known[host_name] = read(hostvars, host_name)
+            return known[host_name]
+
+        HostVars.raw_get = raw_get
+        try:
+            return run(self)
+        finally:
+            HostVars.raw_get = read
+
+    WorkerProcess._run = _run
 
 
 class Compiled:
@@ -297,6 +328,26 @@ def templates_once():
     AnsibleEnvironment.compile_expression = compile_expression
 
 
+def filters_once():
+    """Ansible searches its collections for a filter or a test each time that a template uses it. A name that
+    is not found is searched again, because a later role may bring it."""
+
+    def once(get):
+        known = {}
+
+        def found(name, *arguments, **options):
+            if arguments or options:
+                return get(name, *arguments, **options)
+            if known.get(name) is None:
+                known[name] = get(name)
+            return known[name]
+
+        return found
+
+    for loader in (filter_loader, test_loader):
+        loader.get = once(loader.get)
+
+
 def fewer_processes():
     """Ansible forks a process for each task and host, also to find that the task is skipped, or to check
     variables. That takes some 30 ms of processor time, most of it for copies of memory."""
@@ -311,7 +362,9 @@ PATCHES = (
     bytecode,
     one_python,
     group_vars_once,
+    hostvars_once,
     templates_once,
+    filters_once,
     fewer_processes,
 )
 for patch in PATCHES:
