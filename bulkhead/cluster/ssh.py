@@ -131,6 +131,8 @@ class _OnRecord:
         first = [kind for kind in security.key_types if re.sub("^rsa-sha2-.*", "ssh-rsa", kind) in known]
         others = [kind for kind in security.key_types if kind not in first]
         security.key_types = (*certificates, *first, *others)
+        # With other ciphers, paramiko compares each packet's signature byte by byte in Python.
+        security.ciphers = sorted(security.ciphers, key=lambda cipher: "-gcm@" not in cipher)
         return transport
 
     def missing_host_key(self, _client: paramiko.SSHClient, _hostname: str, key: paramiko.PKey) -> None:
