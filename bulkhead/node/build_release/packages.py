@@ -76,18 +76,21 @@ def compile_all(place: Path, environment: Mapping[str, str]) -> None:
 
 def install(
     home: Path, lock: Lock, key: Sequence[str], source: Path, target: Path, environment: Mapping[str, str]
-) -> None:
-    """Makes the environment `target`: a copy of the one that this builder has for the same `key`."""
+) -> Path:
+    """Makes the environment `target`: a copy of the one that this builder has for the same `key`. Returns the
+    directory in which that one is kept."""
     kept = home / "environments"
     kept.mkdir(exist_ok=True)
     with _alone(home / "environments.lock"):  # two operators may build at once
         own = _kept_environment(home, kept, lock, key, source, environment)
         say(f"packages: those of {own.name}")
-        shutil.copytree(own / "venv", target, symlinks=True)
+        # Faster than shutil, and copies no data on XFS and Btrfs.
+        run("copy", ["cp", "--archive", "--reflink=auto", f"{own}/venv", str(target)], environment, home)
     # Its scripts name their interpreter by its whole path.
     for path in [target / "pyvenv.cfg", *(target / "bin").iterdir()]:
         if path.is_file() and not path.is_symlink() and b"\0" not in (content := path.read_bytes()):
             path.write_bytes(content.replace(bytes(own / "venv"), bytes(target)))
+    return own
 
 
 def install_directories(
@@ -120,9 +123,11 @@ def install_directories(
             compile_all(target, environment)
 
 
-def check(home: Path, target: Path, environment: Mapping[str, str]) -> list[str]:
+def check(home: Path, target: Path, environment: Mapping[str, str], same_as: Path | None) -> list[str]:
     """Refuses an environment in which a package is missing. Returns conflicts of versions, which locks may
-    have on purpose."""
+    have on purpose. `same_as`: a kept environment with the same packages, which has to pass only once."""
+    if same_as and (same_as / "passed").exists():
+        return []
     done = subprocess.run(
         [*pip(home), "--python", f"{target}/bin/python", "check"],
         env=environment,
@@ -131,6 +136,9 @@ def check(home: Path, target: Path, environment: Mapping[str, str]) -> list[str]
         text=True,
         check=False,
     )
+    if same_as and not done.returncode:
+        with contextlib.suppress(FileNotFoundError):  # another build has removed it
+            (same_as / "passed").touch()
     lines = done.stdout.splitlines() if done.returncode else []
     if lacking := [line.rstrip(".") for line in lines if "which is not installed" in line]:
         raise Refusal(

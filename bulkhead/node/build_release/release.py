@@ -153,9 +153,9 @@ def _install(
         (target.parent / "requirements.txt").write_text(text)
     allowed = access(secrets, credentials, environment)
     _forget_wheels(home, debian)
-    packages.install(home, locked, key, source, target, allowed)
+    kept = packages.install(home, locked, key, source, target, allowed)
     packages.install_directories(home, locked, source, target, order["id"], allowed)
-    return packages.check(home, target, environment)
+    return packages.check(home, target, environment, None if locked.directories else kept)
 
 
 def _texts(requirements: Path) -> Iterator[str]:
@@ -180,12 +180,21 @@ def _archived(tree: Path, archive: Path, environment: Mapping[str, str]) -> dict
     words = ["bash", "-o", "pipefail", "-c", PACK, "pack", str(tree.parent), tree.name, str(archive)]
     say(f"archive: {archive}")
     subprocess.run(words, env=environment, check=True)
-    size = sum(path.lstat().st_size for path in tree.rglob("*") if path.is_file() and not path.is_symlink())
     with archive.open("rb") as file:
         sha256 = hashlib.file_digest(file, "sha256").hexdigest()
     return {
         "sha256": sha256,
         "bytes": archive.stat().st_size,
-        "unpacked_bytes": size,
+        "unpacked_bytes": _bytes_in(str(tree)),
         "archive": str(archive),
     }
+
+
+def _bytes_in(directory: str) -> int:
+    """The size of all files below a directory. Links do not count."""
+    with os.scandir(directory) as entries:
+        return sum(
+            _bytes_in(entry.path) if entry.is_dir() else entry.stat().st_size
+            for entry in entries
+            if not entry.is_symlink()
+        )
