@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from typing import NamedTuple
 
 LONGEST = 300
 MARK = "cause: "  # begins the line in which a program of a host names the cause itself
@@ -50,8 +50,7 @@ _LINES = (
 _CHECK = re.compile(r"release: .*?(?P<what>/\S* answered (?P<status>\d{3})\b.*)")
 
 
-@dataclass(frozen=True)
-class Cause:
+class Cause(NamedTuple):
     what: str
     fix: str = ""
 
@@ -113,8 +112,7 @@ def _short(text: str) -> str:
 # --- exceptions ---------------------------------------------------------------------------------------------
 
 
-@dataclass(frozen=True)
-class _Raised:
+class _Raised(NamedTuple):
     """An exception as a traceback shows it."""
 
     type: str

@@ -7,7 +7,7 @@ returns the server's message for a refused login. Other parts report a server th
 import base64
 import hashlib
 import hmac
-import secrets
+import os
 import socket
 import ssl
 import struct
@@ -100,7 +100,7 @@ def send(server: ssl.SSLSocket, body: bytes) -> None:
 class Scram:
     def __init__(self, password: str) -> None:
         self.password = unicodedata.normalize("NFKC", password).encode()
-        self.bare = b"n=,r=" + secrets.token_urlsafe(18).encode()
+        self.bare = b"n=,r=" + base64.b64encode(os.urandom(18))
 
     def first(self) -> bytes:
         return b"n,," + self.bare

@@ -36,13 +36,8 @@ from typing import Any
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import host
 from bulkhead.node.release.application import after, migrate, run
-from bulkhead.node.release.drain import drain, undrain
 from bulkhead.node.release.listing import listing
-from bulkhead.node.release.receive import receive
-from bulkhead.node.release.reload import reload, restart
-from bulkhead.node.release.remove import prune, retire
 from bulkhead.node.release.services import KINDS
-from bulkhead.node.release.switch import ensure, start, switch
 
 RELEASE_ID = re.compile(r"[0-9a-f]{12}")
 
@@ -131,30 +126,41 @@ def act(words: argparse.Namespace, action: str) -> int:
     if words.action == "run":
         return run(node, words.words)
     with host.locked(action):
-        match words.action:
-            case "receive":
-                os.nice(19)  # a release is thousands of files, and this node answers users meanwhile
-                receive(node, words.id, words.sha256, words.archive)
-            case "migrate":
-                migrate(node, words.id)
-            case "after":
-                after(node, words.id, words.words)
-            case "start":
-                start(node, words.id)
-            case "switch":
-                switch(node, words.id, words.sha256, words.later)
-            case "ensure":
-                ensure(node)
-            case "reload":
-                reload(node, words.kinds)
-            case "drain":
-                drain(node, words.by)
-            case "undrain":
-                undrain(node)
-            case "restart":
-                restart(node)
-            case "prune":
-                prune(node, words.keep, words.spare)
-            case "retire":
-                retire(node, words.pools, words.dry_run)
+        change(node, words)
     return 0
+
+
+def change(node: host.Node, words: argparse.Namespace) -> None:
+    # Imported here, because `bulkhead status` waits for `release list`.
+    from bulkhead.node.release.drain import drain, undrain
+    from bulkhead.node.release.receive import receive
+    from bulkhead.node.release.reload import reload, restart
+    from bulkhead.node.release.remove import prune, retire
+    from bulkhead.node.release.switch import ensure, start, switch
+
+    match words.action:
+        case "receive":
+            os.nice(19)  # a release is thousands of files, and this node answers users meanwhile
+            receive(node, words.id, words.sha256, words.archive)
+        case "migrate":
+            migrate(node, words.id)
+        case "after":
+            after(node, words.id, words.words)
+        case "start":
+            start(node, words.id)
+        case "switch":
+            switch(node, words.id, words.sha256, words.later)
+        case "ensure":
+            ensure(node)
+        case "reload":
+            reload(node, words.kinds)
+        case "drain":
+            drain(node, words.by)
+        case "undrain":
+            undrain(node)
+        case "restart":
+            restart(node)
+        case "prune":
+            prune(node, words.keep, words.spare)
+        case "retire":
+            retire(node, words.pools, words.dry_run)

@@ -6,16 +6,14 @@ import contextlib
 import json
 import pathlib
 from collections.abc import Iterable
-from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from bulkhead.node.release import systemd
 
 STATE = pathlib.Path("/var/lib")
 
 
-@dataclass(frozen=True)
-class Timer:
+class Timer(NamedTuple):
     application: str
     name: str
     timeout_seconds: int
