@@ -28,7 +28,6 @@ from ansible._internal._templating._jinja_bits import AnsibleEnvironment
 from ansible.executor.process.worker import WorkerProcess
 from ansible.plugins.loader import filter_loader, test_loader
 from ansible.vars import manager
-from ansible.vars.hostvars import HostVars
 from ansible_mitogen.mixins import ActionModuleMixin
 from jinja2.environment import TemplateExpression
 
@@ -259,30 +258,6 @@ def group_vars_once():
             setattr(manager, name, once(getattr(manager, name)))
 
 
-def hostvars_once():
-    """Each access to `hostvars[host]` collects all variables of that host. They cannot change while a task
-    runs, so here that happens once for each task."""
-    read, run = HostVars.raw_get, WorkerProcess._run
-
-    def _run(self):
-        known = {}
-
-        def raw_get(hostvars, host_name):
-            if not isinstance(host_name, str) or host_name not in hostvars:
-                return read(hostvars, host_name)
-            if host_name not in known:
-                known[host_name] = read(hostvars, host_name)
-            return known[host_name]
-
-        HostVars.raw_get = raw_get
-        try:
-            return run(self)
-        finally:
-            HostVars.raw_get = read
-
-    WorkerProcess._run = _run
-
-
 class Compiled:
     """Stands for the source of a template that was compiled before."""
 
@@ -328,26 +303,6 @@ def templates_once():
     AnsibleEnvironment.compile_expression = compile_expression
 
 
-def filters_once():
-    """Ansible searches its collections for a filter or a test each time that a template uses it. A name that
-    is not found is searched again, because a later role may bring it."""
-
-    def once(get):
-        known = {}
-
-        def found(name, *arguments, **options):
-            if arguments or options:
-                return get(name, *arguments, **options)
-            if known.get(name) is None:
-                known[name] = get(name)
-            return known[name]
-
-        return found
-
-    for loader in (filter_loader, test_loader):
-        loader.get = once(loader.get)
-
-
 def fewer_processes():
     """Ansible forks a process for each task and host, also to find that the task is skipped, or to check
     variables. That takes some 30 ms of processor time, most of it for copies of memory."""
@@ -362,9 +317,7 @@ PATCHES = (
     bytecode,
     one_python,
     group_vars_once,
-    hostvars_once,
     templates_once,
-    filters_once,
     fewer_processes,
 )
 for patch in PATCHES:

@@ -148,22 +148,12 @@ def test_a_module_that_asks_for_facts_gets_them(tmp_path: Path) -> None:
 
 def on_two_hosts(directory: Path, tasks: str) -> str:
     """Returns the output of ansible-playbook. The variable `greeting` uses `name`, and the filter `pid` gives
-    the process that renders it. `is_kept` and `searches` show what Ansible does twice.
+    the process that renders it.
     """
     (directory / "filter_plugins").mkdir()
     (directory / "filter_plugins" / "process.py").write_text(
         "import os\n"
-        "from unittest import mock\n"
-        "from ansible.plugins.loader import filter_loader as loader\n"
-        "def searches(name):\n"
-        "    with mock.patch.object(loader, 'get_with_context', wraps=loader.get_with_context) as search:\n"
-        "        assert loader.get(name) and loader.get(name)\n"
-        "    return search.call_count\n"
-        "class FilterModule:\n    def filters(self):\n        return {\n"
-        "            'pid': lambda _: os.getpid(),\n"
-        "            'is_kept': lambda hostvars, host: hostvars.raw_get(host) is hostvars.raw_get(host),\n"
-        "            'searches': searches,\n"
-        "        }\n"
+        "class FilterModule:\n    def filters(self):\n        return {'pid': lambda _: os.getpid()}\n"
     )
     (directory / "group_vars").mkdir()
     (directory / "group_vars" / "all.yml").write_text("greeting: 'hello {{ name }}'\n")
@@ -216,28 +206,6 @@ def test_hosts_and_tasks_share_templates_but_no_values(tmp_path: Path) -> None:
         "    - command: test '{{ greeting }}' = 'hello nobody'\n",
     )
     assert said.count("ok=6 ") == 2, said
-
-
-def test_hostvars_are_collected_once_for_a_task_and_again_for_the_next(tmp_path: Path) -> None:
-    said = on_two_hosts(
-        tmp_path,
-        "    - set_fact: {name: first}\n"
-        "    - assert:\n"
-        "        that: [hostvars.one.name == 'first', hostvars | is_kept('two'), hostvars.x is undefined]\n"
-        "    - set_fact: {name: '{{ inventory_hostname }}'}\n"
-        "    - assert: {that: [hostvars.one.name == 'one', hostvars.two.name == 'two']}\n"
-        "    - command: test {{ hostvars.one.name }}{{ hostvars.two.name }} = onetwo\n",
-    )
-    assert said.count("ok=5 ") == 2, said
-
-
-def test_a_filter_is_searched_once(tmp_path: Path) -> None:
-    said = on_two_hosts(
-        tmp_path,
-        "    - assert: {that: \"'combine' | searches < 2\"}\n    - debug: {msg: '{{ 1 | nowhere }}'}\n",
-    )
-    assert said.count("ok=1 ") == 2, said
-    assert "No filter named 'nowhere'" in said, said
 
 
 def test_known_packages_need_no_process_and_no_command(tmp_path: Path) -> None:
