@@ -25,9 +25,9 @@ class Play:
 
 
 def read_yaml(file: Path) -> Any:
-    """With libyaml if PyYAML has it, which is ten times as fast."""
-    loader = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
-    return yaml.load(file.read_text(encoding="utf-8"), Loader=loader)  # noqa: S506  # both are safe
+    """With libyaml if PyYAML has it, which is faster."""
+    text = file.read_text(encoding="utf-8")
+    return yaml.load(text, Loader=yaml.CSafeLoader) if yaml.__with_libyaml__ else yaml.safe_load(text)
 
 
 def plays_of(playbook: Path, root: Path) -> list[Play]:
