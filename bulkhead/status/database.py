@@ -96,15 +96,17 @@ def _no_leader(judge: Judge, nodes: list[Node]) -> None:
     if all(node.has_data is False for node in nodes):
         judge.outage("no database host has data. To restore the backups:", "bulkhead recover")
         return
-    if views and not _has_quorum(nodes):
+    # Without etcd, Patroni may not respond at all.
+    survivors = views or [node for node in nodes if node.unreachable is None and node.has_data]
+    if (views or len(survivors) == 1 < len(nodes)) and not _has_quorum(nodes):
         # Without etcd, Patroni's list of members is outdated: it may still name a dead leader.
         away = next(node for node in nodes if node not in _etcd_members(nodes))
         what = "PostgreSQL has no leader: etcd has no quorum, so no standby can take over"
         judge.outage(what, judge.bring_back(away.host))
-        if len(views) == 1:
+        if len(survivors) == 1:
             judge.outage(
-                f"Or, if the others are gone for good, continue from {views[0].host}:",
-                f"bulkhead db.promote {views[0].host}",
+                f"Or, if the others are gone for good, continue from {survivors[0].host}:",
+                f"bulkhead db.promote {survivors[0].host}",
             )
         return
     silent = {node.host for node in nodes if node.patroni is None}

@@ -473,6 +473,12 @@ def test_etcd_without_quorum() -> None:
     assert finding(seen, "etcd has no quorum (1 of 3 members are healthy, 2 are needed)")
 
 
+def test_a_survivor_whose_patroni_hangs_can_be_promoted() -> None:
+    survivor = replace(facts().nodes["db1"], patroni=None, has_data=True, late={"patroni": 5})
+    seen = see(facts(db1=survivor, db2=gone("db2"), db3=gone("db3")))
+    assert "bulkhead db.promote db1" in [one.mend for one in seen.findings]
+
+
 # --- logins ----------------------------------------
 
 

@@ -37,9 +37,10 @@ def served_by(balancer: str) -> set[str]:
 
 
 def status() -> dict:
-    return json.loads(
-        subprocess.run(["bulkhead", "status", "--json"], capture_output=True, check=False).stdout
-    )
+    done = subprocess.run(["bulkhead", "status", "--json"], capture_output=True, check=False)
+    report = json.loads(done.stdout)
+    print([finding["what"] for finding in report["findings"] if finding["late"] or finding["outage"]])
+    return report
 
 
 def is_primary(member: str) -> bool:
