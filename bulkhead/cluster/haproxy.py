@@ -7,12 +7,13 @@ import io
 import json
 import shlex
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Host
 from bulkhead.errors import FailedError
 from bulkhead.node import probes
+from bulkhead.node.haproxy_socket import TRACKING
 
 # Bits of srv_admin_state in `show servers state` (HAProxy's management guide, 9.3).
 _MAINTENANCE = 0x01 | 0x02 | 0x04 | 0x20
@@ -73,11 +74,19 @@ def parse(info: str, stat: str, servers_state: str) -> Statistics:
     facts = dict(line.split(": ", 1) for line in info.splitlines() if ": " in line)
     rows = [row for row in _table(stat, ",") if row["svname"] not in ("FRONTEND", "BACKEND")]
     admin = {(row["be_name"], row["srv_name"]): row for row in _table(_without_version(servers_state), " ")}
+    servers: dict[tuple[str, str], Server] = {}
+    for row in rows:
+        key = row["pxname"].removesuffix(TRACKING), row["svname"]
+        server = _server(row, admin.get(key, {}))
+        if first := servers.get(key):  # a pool's two backends count as one
+            sessions, retries = first.sessions + server.sessions, first.asked_again + server.asked_again
+            server = replace(first, sessions=sessions, asked_again=retries)
+        servers[key] = server
     return Statistics(
         version=facts.get("Version", ""),
         uptime_seconds=_number(facts.get("Uptime_sec")),
         sessions=_number(facts.get("CurrConns")),
-        servers=tuple(_server(row, admin.get((row["pxname"], row["svname"]), {})) for row in rows),
+        servers=tuple(servers.values()),
     )
 
 

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, ConfigDict, Field, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config.application import HostName
+from bulkhead.config.application import HeaderName, HostName
 from bulkhead.config.backups import BackupBucket
 from bulkhead.config.cloud import Cloud, ReleaseBucket
 from bulkhead.config.schema import Model, Name, Positive, Whole, form
@@ -219,6 +219,12 @@ class LoadBalancer(Lenient):
 
     node_networks: Annotated[tuple[NodeNetwork, ...], Field(min_length=1)] = Field(
         description="Networks of the load balancer.", examples=["[{interface: eth0, network: 192.0.2.0/24}]"]
+    )
+    haproxy_trusted_proxies: tuple[Network, ...] = Field(
+        (), description="Networks of a CDN or another proxy, which may name the client in a header."
+    )
+    haproxy_client_address_header: HeaderName = Field(
+        "X-Forwarded-For", description="Header in which trusted proxies send the client's address."
     )
     cloud_interface: CloudInterface | None = Field(
         None, description="AWS: the load balancer's network interface."

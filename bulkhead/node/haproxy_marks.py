@@ -144,7 +144,7 @@ def configured_ports(text: str) -> dict[str, str]:
     for words in (line.split() for line in text.splitlines()):
         if len(words) == 2 and words[0] in ("backend", "frontend", "peers", "userlist"):
             pool = words[1] if words[0] == "backend" else None
-        elif pool and len(words) > 2 and words[0] == "server":
+        elif pool and len(words) > 2 and words[0] == "server" and "track" not in words[3:]:
             port = words[2].rpartition(":")[2]
             ports[f"{pool}/{words[1]}"] = port if port.isdecimal() else "0"
     return ports

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 ADMIN_SOCKET = "/run/haproxy/admin.sock"
 MASTER_SOCKET = "/run/haproxy/master.sock"
 LOCK_FILE = "/run/lock/bulkhead-haproxy"
+TRACKING = ":long"  # suffix of a pool's second backend, whose servers track those of the first
 
 Server = dict[str, str]
 State = dict[str, Server]
@@ -47,13 +48,17 @@ def read_all(connection: socket.socket) -> str:
 
 
 def parse(text: str) -> State:
-    """Read `show servers state`: one entry per server, by pool/server."""
+    """Read `show servers state`: one entry per server, by pool/server, without those that track another."""
     lines = [line for line in text.splitlines() if line.strip()]
     if len(lines) < 2 or lines[0].strip() != "1" or not lines[1].startswith("# "):
         return {}
     columns = lines[1][2:].split()
     servers = [dict(zip(columns, line.split(), strict=True)) for line in lines[2:]]
-    return {f"{server['be_name']}/{server['srv_name']}": server for server in servers}
+    return {
+        f"{server['be_name']}/{server['srv_name']}": server
+        for server in servers
+        if not server["be_name"].endswith(TRACKING)
+    }
 
 
 @contextlib.contextmanager

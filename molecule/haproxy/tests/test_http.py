@@ -10,6 +10,7 @@ import time
 
 import pytest
 from haproxy_nodes import (
+    MARKS,
     PUBLIC1,
     PUBLIC2,
     PUBLIC6,
@@ -18,6 +19,7 @@ from haproxy_nodes import (
     container,
     log,
     now,
+    release,
     servers,
     wait_until,
 )
@@ -168,6 +170,52 @@ def test_a_client_cannot_say_who_it_is(client: Client) -> None:
     assert "evil.example" not in json.dumps(answer.said)
 
 
+CDN_PROGRAM = """
+import http.client, json, ssl, sys
+context = ssl.create_default_context(cafile='/etc/bulkhead/pki/ca.crt')
+connection = http.client.HTTPSConnection('198.18.12.102', context=context, timeout=10)
+for forwarded in sys.argv[1:]:
+    connection.request('GET', '/from-cdn', headers={'X-Forwarded-For': forwarded})
+    print(dict(json.load(connection.getresponse())['headers'])['x-forwarded-for'])
+"""
+
+
+def test_a_trusted_proxy_names_the_client_of_each_request(back1: Host, lb2: Host) -> None:
+    """The proxy appends to what the client sent, and reuses its connection for other clients."""
+    since = now(lb2)
+    clients = back1.check_output(
+        "python3 -c %s %s %s %s %s",
+        CDN_PROGRAM,
+        "10.0.0.1, 203.0.113.7",
+        "2001:db8::7",
+        "nonsense",
+        "203.0.113.8",
+    ).split()
+    assert clients == ["203.0.113.7", "2001:db8::7", "198.18.12.21", "203.0.113.8"]
+    wait_until(
+        "the log",
+        lambda: (
+            [line["client_address"] for line in log(lb2, since) if line.get("path") == "/from-cdn"] == clients
+        ),
+    )
+
+
+@pytest.mark.usefixtures("well")
+def test_idle_streams_do_not_count_as_load(client: Client, lb1: Host, back1: Host, back2: Host) -> None:
+    since = now(lb1)
+    lb1.check_output(f"{MARKS} drain back2")
+    streams = [client.connect() for _ in range(6)]
+    for stream in streams:
+        stream.request("GET", "/stream", headers={"Accept": "text/event-stream"})
+    responses = [stream.getresponse() for stream in streams]
+    lb1.check_output(f"{MARKS} ready back2")
+    wait_until("both get requests", lambda: len({client.get().said["server"] for _ in range(4)}) == 2)
+    release(back1, back2)
+    assert all(response.read().endswith(b"tick\n") for response in responses)
+    lines = wait_until("the log", lambda: [line for line in log(lb1, since) if line.get("path") == "/stream"])
+    assert (lines[0]["backend"], lines[0]["server"]) == ("pool_web", "back1")
+
+
 PROXY_PROGRAM = """
 import socket, ssl
 context = ssl.create_default_context(cafile='/etc/bulkhead/pki/ca.crt')
@@ -274,7 +322,7 @@ def test_what_a_server_could_not_answer_is_asked_of_another(client: Client, lb1:
     answer = client.get("/gone?status=425&X-Bulkhead-Reason=no_answer")
     assert answer.status == 502
     line = wait_until("the log", lambda: [one for one in log(lb1, since) if one.get("path") == "/gone"])[0]
-    assert line["retries"] > 0
+    assert line["retries"] == 1
 
 
 def test_a_server_without_a_certificate_of_the_cluster_gets_nothing(back1: Host) -> None:

@@ -16,14 +16,21 @@ def mark_both(lb1: Host, lb2: Host) -> None:
         balancer.check_output(f"{MARKS} maint pool_api/back2")
 
 
+def responding(client: Client) -> set[str]:
+    """The servers that get requests for pages and for files, which use the pool's two backends."""
+    return {client.get(path).said["server"] for path in ("/", "/static/a.css") for _ in range(4)}
+
+
 def test_marks_go_the_whole_way(client: Client, lb1: Host, lb2: Host) -> None:
     mark_both(lb1, lb2)
-    assert {client.get().said["server"] for _ in range(8)} == {"back2"}
+    assert responding(client) == {"back2"}
     lb1.check_output("systemctl reload haproxy")
     assert marks(lb1) == DRAINED
+    assert responding(client) == {"back2"}
+    assert servers(lb1)["pool_api:long/back2"] == "MAINT"
     lb1.check_output("systemctl restart haproxy")
     assert marks(lb1) == DRAINED
-    assert {client.get().said["server"] for _ in range(8)} == {"back2"}
+    assert responding(client) == {"back2"}
 
     # One load balancer is down while the other's marks change. It fetches the changes before it serves.
     lb1.check_output("systemctl stop haproxy")
@@ -31,7 +38,7 @@ def test_marks_go_the_whole_way(client: Client, lb1: Host, lb2: Host) -> None:
     lb2.check_output(f"{MARKS} drain pool_web/back2")
     lb1.check_output("systemctl start haproxy")
     assert marks(lb1) == marks(lb2) == {"pool_web/back2": "drain"}
-    assert {client.get().said["server"] for _ in range(8)} == {"back1"}
+    assert responding(client) == {"back1"}
 
 
 def test_marks_outlive_a_crash(lb1: Host, lb2: Host) -> None:
@@ -74,7 +81,7 @@ def test_a_reload_keeps_what_was_seen(lb1: Host, back1: Host) -> None:
     back1.check_output("touch /run/sample/unready")
     wait_until("back1 is down", lambda: servers(lb1)["pool_web/back1"] == "DOWN")
     lb1.check_output("systemctl reload haproxy")
-    assert servers(lb1)["pool_web/back1"] == "DOWN"
+    assert servers(lb1)["pool_web/back1"] == servers(lb1)["pool_web:long/back1"] == "DOWN"
 
 
 def test_a_mark_can_be_set_while_haproxy_is_down_everywhere(lb1: Host, lb2: Host) -> None:

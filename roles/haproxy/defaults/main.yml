@@ -55,6 +55,13 @@ haproxy_ssh_rate_limit_window_seconds: 60
 # Upstreams that send the PROXY protocol to this node. It is not accepted from others.
 haproxy_proxy_protocol_sources: []
 
+# Networks of a CDN or another proxy, and the header in which it sends the client's address.
+haproxy_trusted_proxies: []
+haproxy_client_address_header: X-Forwarded-For
+
+# URL paths of static files and uploads, which need no thread of the application.
+haproxy_file_urls: []
+
 # Group 1 is the key in the kill-switch map of repositories.
 haproxy_repository_pattern: ^/(?:(?:api/)?repositories|git|hg)/([^/]+/[^/]+?)(?:[.]git)?(?:/.*)?$
 

@@ -242,6 +242,20 @@ argument_specs:
         type: int
         default: 60
         description: Length of that sliding window.
+      haproxy_trusted_proxies:
+        type: list
+        elements: str
+        default: []
+        description: Addresses and networks of a CDN or another proxy, which may name the client in a header.
+      haproxy_client_address_header:
+        type: str
+        default: X-Forwarded-For
+        description: Header in which trusted proxies send the client's address. Its last address counts.
+      haproxy_file_urls:
+        type: list
+        elements: str
+        default: []
+        description: URL paths of static files and uploads. Their requests do not count as a server's load.
       haproxy_proxy_protocol_sources:
         type: list
         elements: str

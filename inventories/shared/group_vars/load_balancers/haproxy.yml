@@ -7,6 +7,8 @@ haproxy_public_addresses: "{{ virtual_addresses | addresses_of_kind('public') }}
 haproxy_internal_addresses: "{{ virtual_addresses | addresses_of_kind('internal') }}"
 haproxy_pools: >-
   {{ application | described | haproxy_pools(groups[app_servers_group] | node_servers(hostvars)) }}
+haproxy_file_urls: >-
+  {{ ['static', 'media'] | map('extract', application | described) | select | map(attribute='url') | select | list }}
 haproxy_postgres_servers: "{{ groups[databases_group] | default([]) | node_servers(hostvars) }}"
 haproxy_pgbouncer_port: "{{ 6432 if application.pooling | default('', true) else 0 }}"
 haproxy_rabbitmq_servers: "{{ groups[brokers_group] | default([]) | node_servers(hostvars) }}"

@@ -6,6 +6,7 @@ application:
   requirements: requirements.txt
   wsgi: sample:application
   health: {live: /livez, ready: /readyz}
+  static: {url: /static/, directory: static}
   pools:
     web:
       kind: http
