@@ -44,6 +44,8 @@ def _pools(application: Mapping[str, Any], pools: Mapping[str, Any]) -> dict[str
                 pool["port"] = next(ports)
             if kind == "http":
                 pool = {"interface": interface, **_times(pool, POOL_TIMES)}
+                if application.get("storage") and "max_body_megabytes" not in pool:
+                    pool.setdefault("buffer_chunked", False)  # pushes to repositories stream
         made[name] = pool
     return made
 

@@ -7,7 +7,7 @@ from pydantic import BeforeValidator, Field, model_validator
 from pydantic_core import PydanticCustomError
 
 from bulkhead.config.filers import path_of
-from bulkhead.config.schema import Model, Name, form
+from bulkhead.config.schema import Model, Name, Whole, form
 
 
 def _with_slashes(url: Any) -> Any:
@@ -60,7 +60,12 @@ class Static(Model):
 class Media(Model):
     """Uploaded files, shared by all servers."""
 
-    url: FilesUrl = Field(description="Start of the files' URL path, as in MEDIA_URL.", examples=["/media/"])
+    url: FilesUrl | None = Field(
+        None,
+        description="Publishes the files: anybody can read them below this URL path, as in MEDIA_URL. "
+        "Default: they are private.",
+        examples=["/media/"],
+    )
     volume: Name | None = Field(None, description="Id of the volume that has the files. Or set `path`.")
     path: SharedPath | None = Field(
         None, description="Directory that you mount on every application server and worker. Or set `volume`."
@@ -74,6 +79,15 @@ class Media(Model):
         False,
         description="`true`: HTML, SVG and scripts among the files may run in the site's name. Use it only "
         "if you trust everybody who uploads.",
+    )
+    max_age_seconds: Whole = Field(
+        0, description="Time for which browsers and CDNs may cache published files without asking again."
+    )
+    internal_url: FilesUrl = Field(
+        "/protected/", description="Start of the paths in the application's X-Accel-Redirect headers."
+    )
+    internal_path: SharedPath | None = Field(
+        None, description="Directory of the files behind `internal_url`. Default: MEDIA_ROOT."
     )
 
     @model_validator(mode="after")

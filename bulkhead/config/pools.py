@@ -95,11 +95,31 @@ class HttpPool(_Pool):
         description="`true`: the application server buffers requests and responses for slow clients. "
         "`false`: it passes them on directly, for pools that stream.",
     )
+    buffer_chunked: bool = Field(
+        True,
+        description="`true`: a WSGI pool with `buffered: false` still buffers a request body without a "
+        "Content-Length, which Django would read as empty. `false`: for views that read `wsgi.input`. "
+        "Default: `true`, unless the application has repositories (`storage`).",
+    )
+    max_body_megabytes: Positive | None = Field(
+        None,
+        description="A larger request body gets 413. Default: the size of the buffer's file system, and no "
+        "limit for bodies that are not buffered.",
+    )
     memory_megabytes: Positive = Field(
         384,
         description="Limit for one instance of the pool (systemd MemoryMax). Default: what the smallest "
         "application server has for it.",
     )
+
+    @model_validator(mode="after")
+    def _can_limit_bodies(self) -> "HttpPool":
+        if self.max_body_megabytes and not self.buffer_chunked:
+            hint = "Remove one of them: only the buffer can limit a body without a Content-Length."
+            raise PydanticCustomError(
+                "form", "must have max_body_megabytes or buffer_chunked: false, not both", {"mend": hint}
+            )
+        return self
 
 
 class Ssh(Model):

@@ -1,8 +1,11 @@
 """The Gunicorn worker of ASGI pools: it gates releases, and sends websockets to the next one.
 
 HAProxy (the request queue) opens a connection for each request. A process accepts as many as it has slots
-for, so that a busy process leaves requests to the others. Websockets and event streams are open for hours and
-mostly idle: they take no slot.
+for, so that a busy process leaves requests to the others.
+
+Websockets and event streams are open for hours and mostly idle, so requests that ask for one skip HAProxy's
+queue. Any client can ask, however. They therefore wait for a slot here, and keep it until the application has
+accepted the websocket or started the stream.
 
 A request ends when HAProxy gives it up after `timeout_seconds`. The application learns that its client has
 gone. After the same time again, Gunicorn cancels it (asgi_disconnect_grace_period). A request that still runs
@@ -30,7 +33,13 @@ Application = Callable[[Message, Receive, Send], Awaitable[None]]
 
 # Set by the request queue (roles/gunicorn/templates/request-queue.cfg.j2).
 CONNECTION_HEADER = b"x-bulkhead-connection"
-STAYS_HEADER = b"x-bulkhead-stays-open"
+STAYS_HEADER = b"x-bulkhead-stays-open"  # with the seconds that the request may wait
+CHECK_HEADER = b"x-bulkhead-check"
+
+QUEUE_TIMEOUT = (
+    b"HTTP/1.1 503 Service Unavailable\r\nX-Bulkhead-Reason: queue_timeout\r\n"
+    b"Content-Length: 0\r\nConnection: close\r\n\r\n"
+)
 
 SERVICE_RESTART = 1012  # the close code after which clients connect again
 SPREAD_SECONDS = 5.0  # clients of many websockets do not come back all at once
@@ -41,6 +50,50 @@ POLL_SECONDS = 0.1
 
 require_hooks(ASGIWorker, "notify", "_shutdown", "handle_usr1_signal")
 require_hooks(ASGIProtocol, "connection_lost")
+
+
+class Slots:
+    """Limits the requests that one process works on. Those that have passed HAProxy's queue come first."""
+
+    def __init__(self, size: int) -> None:
+        self.size = size
+        self.holders: set[object] = set()
+        self.queued: dict[object, asyncio.Future[None]] = {}
+        self.unqueued: dict[object, asyncio.Future[None]] = {}
+
+    async def acquire(self, holder: object, seconds: float | None) -> bool:
+        """`seconds`: how long a request that skipped the queue may wait."""
+        turn = asyncio.get_running_loop().create_future()
+        (self.queued if seconds is None else self.unqueued)[holder] = turn
+        self.assign()
+        if not turn.done():
+            await asyncio.wait([turn], timeout=seconds)
+        return holder in self.holders
+
+    def release(self, holder: object) -> None:
+        """Frees its slot, or ends its wait."""
+        self.holders.discard(holder)
+        for waiting in (self.queued, self.unqueued):
+            if holder in waiting:
+                waiting.pop(holder).set_result(None)
+        self.assign()
+
+    def assign(self) -> None:
+        # HAProxy limits the pool as a whole, so one process may get a queued request more than its share.
+        for waiting, limit in ((self.queued, self.size + 1), (self.unqueued, self.size)):
+            while waiting and len(self.holders) < limit:
+                holder = next(iter(waiting))
+                self.holders.add(holder)
+                waiting.pop(holder).set_result(None)
+
+
+def starts_stream(message: Message) -> bool:
+    if message["type"] != "http.response.start":
+        return bool(message["type"] == "websocket.accept")
+    return any(
+        name.lower() == b"content-type" and value.lower().startswith(b"text/event-stream")
+        for name, value in message.get("headers", ())
+    )
 
 
 class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is in releases only
@@ -61,6 +114,8 @@ class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is in releases
         super().connection_lost(exc)
         self.lost = time.monotonic()
         self.worker.free_place(self)
+        if not self.calling:
+            self.worker.slots.release(self)
         self.finish()
 
     def finish(self) -> None:
@@ -69,28 +124,38 @@ class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is in releases
 
     async def call(self, scope: Message, receive: Receive, send: Send) -> None:
         """Runs the application."""
-        is_websocket = scope["type"] == "websocket"
         given = dict(scope["headers"])
         if CONNECTION_HEADER in given:
             peer, peer_port, address, port = given[CONNECTION_HEADER].decode().split()
             scope["client"], scope["server"] = (peer, int(peer_port)), (address, int(port))
-        if is_websocket or STAYS_HEADER in given:
-            self.worker.free_place(self)
         scope["headers"] = [
-            each for each in scope["headers"] if each[0] not in (CONNECTION_HEADER, STAYS_HEADER)
+            header for header in scope["headers"] if header[0] not in (CONNECTION_HEADER, STAYS_HEADER)
         ]
-        self.calling = f"{scope.get('method', scope['type'])} {scope['path']}"
+        seconds = float(given[STAYS_HEADER]) if STAYS_HEADER in given else None
+        if seconds is not None or scope["type"] == "websocket":
+            self.worker.free_place(self)
+            send = self.watched(send)
         try:
-            await self.application(scope, receive, self.watched(send) if is_websocket else send)
+            if CHECK_HEADER in given or await self.worker.slots.acquire(self, seconds):
+                self.calling = f"{scope.get('method', scope['type'])} {scope['path']}"
+                await self.application(scope, receive, send)
+            elif self.lost is None:
+                self.transport.write(QUEUE_TIMEOUT)
+                self.transport.close()
         finally:
             self.calling = ""
+            self.worker.slots.release(self)
             self.finish()
 
     def watched(self, send: Send) -> Send:
         async def passed(message: Message) -> None:
             if self.ending is not None:
                 raise WebSocketDisconnected("the websocket is closed: this release ends")
+            if message["type"] == "http.response.start":
+                message["headers"] = list(message.get("headers", ()))  # it may be an iterator
             await send(message)
+            if starts_stream(message):
+                self.worker.slots.release(self)
             if message["type"] == "websocket.accept":
                 self.websocket = send
                 if not self.worker.alive:
@@ -114,7 +179,8 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         self.shared: list[Any] = []
         self.accepting = False
         self.connections: set[Connection] = set()
-        self.requests: set[Connection] = set()  # connections that take a slot
+        self.requests: set[Connection] = set()  # new connections, and requests from the queue
+        self.slots = Slots(self.worker_connections - 1)  # the other one is for health checks
         super().run()
 
     # --- requests ---

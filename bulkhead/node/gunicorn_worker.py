@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import selectors
 import time
+from dataclasses import dataclass
 from select import POLLHUP, poll
 from typing import Any
 
@@ -33,19 +34,40 @@ require_hooks(ThreadWorker, "set_accept_enabled", "accept", "notify", "handle_re
 
 def given_up(conn: Any) -> bool:
     """Whether the request queue has closed the connection."""
-    look = poll()
-    look.register(conn.sock, 0)
-    return any(event & POLLHUP for _, event in look.poll(0))
+    poller = poll()
+    try:
+        poller.register(conn.sock, 0)
+    except ValueError:  # its thread has just closed it
+        return False
+    return any(event & POLLHUP for _, event in poller.poll(0))
+
+
+@dataclass
+class Request:
+    name: str  # method and path
+    conn: Any
+    # A view has the timeout to return. A stream has it again after its client has left, because it only
+    # notices that at its next write.
+    since: float
+    is_streaming: bool = False
 
 
 class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is in releases only
     sockets: list[Any]
+    wsgi: Any
     alive: bool
 
     def run(self) -> None:
-        self.requests: dict[Any, tuple[float, str]] = {}  # by connection: when it began, and its path
+        self.requests: dict[Any, Request] = {}  # by socket
+        self.application, self.wsgi = self.wsgi, self.call
         self.sockets, self.waiting = divide(self.sockets)
         super().run()
+
+    def call(self, environ: dict[str, Any], start_response: Any) -> Any:
+        request = self.requests[environ["gunicorn.socket"]]
+        body = self.application(environ, start_response)
+        request.since, request.is_streaming = time.monotonic(), True
+        return body
 
     def notify(self) -> None:
         """Called at least once a second by the worker's loop, also while it is draining."""
@@ -63,21 +85,25 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is in relea
         report_accepting(self.log)
 
     def handle_request(self, req: Any, conn: Any) -> Any:
-        # The request came by a local socket: HAProxy says which connection it arrived on.
+        # The request came by a local socket: HAProxy says who sent it, and to which address.
         for header in [each for each in req.headers if each[0] == CONNECTION_HEADER]:
             req.headers.remove(header)
             peer, peer_port, address, port = header[1].split()
             conn.client, conn.server = (peer, peer_port), (address, port)
-        self.requests[conn] = (time.monotonic(), f"{req.method} {req.path}")
+        self.requests[conn.sock] = Request(f"{req.method} {req.path}", conn, time.monotonic())
         try:
             return super().handle_request(req, conn)
         finally:
-            del self.requests[conn]
+            del self.requests[conn.sock]
 
     def end_hung_requests(self) -> None:
-        limit = time.monotonic() - self.cfg.timeout
-        running = self.requests.copy()
-        hung = [what for conn, (began, what) in running.items() if began < limit and given_up(conn)]
+        now, hung = time.monotonic(), []
+        for request in list(self.requests.values()):
+            if given_up(request.conn):
+                if request.since < now - self.cfg.timeout:
+                    hung.append(request.name)
+            elif request.is_streaming:
+                request.since = now
         if not hung:
             return
         alone = len(hung) == self.nr_conns

@@ -46,7 +46,7 @@ def _uploads(cluster: Cluster) -> Iterator[Problem]:
             f"Use one of the environment's volumes ({listed(mounted)}), or add this one to `volumes`.",
         )
     static = application.static
-    if static and (static.url.startswith(media.url) or media.url.startswith(static.url)):
+    if static and media.url and (static.url.startswith(media.url) or media.url.startswith(static.url)):
         yield Problem(
             cluster.at("media", "url"),
             f"{media.url} and the URL of static files, {static.url}, are not apart",

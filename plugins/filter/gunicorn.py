@@ -20,12 +20,16 @@ _POOL_FIELDS = (
     "drain_deadline_seconds",
     "memory_megabytes",
     "buffered",
+    "buffer_chunked",
+    "max_body_megabytes",
 )
 
 
 def gunicorn_pools(http_pools: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """The value of `gunicorn_pools`: `application | http_pools | gunicorn_pools`."""
-    return [{field: pool[field] for field in _POOL_FIELDS} for pool in http_pools]
+    return [
+        {field: pool[field] for field in _POOL_FIELDS if pool.get(field) is not None} for pool in http_pools
+    ]
 
 
 def media_files(described: Any) -> dict[str, Any]:
@@ -33,7 +37,14 @@ def media_files(described: Any) -> dict[str, Any]:
     if not described:
         return {}
     media = Media.model_validate(plain(described))
-    return {"url": media.url, "directory": media.root, "trusted": media.trusted}
+    return {
+        "url": media.url or "",
+        "directory": media.root,
+        "trusted": media.trusted,
+        "max_age_seconds": media.max_age_seconds,
+        "internal_url": media.internal_url,
+        "internal_directory": media.internal_path or media.root,
+    }
 
 
 class FilterModule:

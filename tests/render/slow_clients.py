@@ -45,6 +45,10 @@ class Nginx(socketserver.StreamRequestHandler):
 
 class Gunicorn(socketserver.StreamRequestHandler):
     def handle(self) -> None:
+        if b"/busy" in self.rfile.readline():
+            answers.put("busy")
+            self.rfile.read()
+            return
         self.wfile.write(f"HTTP/1.1 200 x\r\nContent-Length: {4 * MEGABYTE}\r\n\r\n".encode())
 
 
@@ -102,12 +106,27 @@ def may_store(reading: int) -> bool:
     return "x-accel-buffering: no" not in head
 
 
+def slots_after_abandoning(count: int) -> int:
+    for _ in range(count):
+        with socket.socket(socket.AF_UNIX) as nginx:
+            nginx.connect("/run/request-queue/web.sock")
+            nginx.sendall(b"GET /busy HTTP/1.1\r\nHost: x\r\n\r\n")
+            answers.get(timeout=30)
+    time.sleep(0.5)  # long enough for HAProxy to abort them
+    row = next(line for line in ask("show stat").splitlines() if line.startswith("queue:web,gunicorn,"))
+    return int(row.split(",")[4])
+
+
+def ask(command: str) -> str:
+    with socket.socket(socket.AF_UNIX) as admin:
+        admin.connect("/run/request-queue/admin.sock")
+        admin.sendall(f"{command}\n".encode())
+        return admin.makefile().read()
+
+
 def wait_until_empty() -> None:
     for _ in range(300):
-        with socket.socket(socket.AF_UNIX) as admin:
-            admin.connect("/run/request-queue/admin.sock")
-            admin.sendall(b"show table uploads\n")
-            told = admin.makefile().read()
+        told = ask("show table uploads")
         if "conn_cur=" not in told.replace("conn_cur=0", ""):
             return
         time.sleep(0.1)  # poll interval
@@ -134,10 +153,14 @@ try:
                 "large again": answered(6, "/store", sized(4 * MEGABYTE)),
                 "small": answered(30, "/store", sized(MEGABYTE)),
                 "chunked": answered(2, "/store", "Transfer-Encoding: chunked"),
-                "one alone": answered(1, "/store", sized(9000 * MEGABYTE)),
+                "above 32 bits": [
+                    answered(2, "/store", sized(size * MEGABYTE)) for size in (2200, 4000, 4296, 8000)
+                ],
+                "larger than the disk": answered(1, "/store", sized(12_000 * MEGABYTE)),
                 "no room": answered(1, "/full", sized(10)),
                 "application's error": answered(1, "/application", sized(10)),
                 "responses": [may_store(reading) for reading in (0, 3, 4)],
+                "slots of abandoned requests": slots_after_abandoning(3),
             }
         )
     )

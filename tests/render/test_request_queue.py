@@ -34,9 +34,12 @@ CASES: dict[str, dict[str, Any]] = {
             POOL,
             {**POOL, "name": "git", "port": 8002, "buffered": False},
             {**POOL, "name": "live", "port": 8003, "interface": "asgi"},
+            {**POOL, "name": "feed", "port": 8004, "interface": "asgi", "buffered": False},
         ],
         "gunicorn_trusted_proxies": ["198.18.0.11"],
+        "gunicorn_media": FILES[1],
         "__gunicorn_files": FILES,
+        "__gunicorn_protected": {"/protected/": "/mnt/uploads", "/media/": "/mnt/uploads"},
     },
 }
 
@@ -61,6 +64,7 @@ def write(room: Path, place: str, given: dict[str, Any]) -> None:
         "__gunicorn_queue_connections": 1000,
         "__gunicorn_stored_sizes": internal["__gunicorn_stored_sizes"],
         "__gunicorn_stored_max_megabytes": 16,
+        "__gunicorn_disk_megabytes": 10_000,
     }
     text = environment.get_template("request-queue.cfg.j2").render({**values, **given})
     (room / "haproxy.cfg").write_text(text + "\n")
@@ -89,8 +93,10 @@ def test_slow_clients_cannot_fill_the_disk(checker: Checker, checked_directory: 
         "large again": ["stored"] * 4 + [refused] * 2,
         "small": ["stored"] * 30,
         "chunked": ["stored", refused],
-        "one alone": ["stored"],
+        "above 32 bits": [["stored", refused]] * 4,
+        "larger than the disk": ["413 too_large"],
         "no room": [refused],
         "application's error": ["500"],
         "responses": [True, True, False],
+        "slots of abandoned requests": 3,
     }

@@ -15,7 +15,7 @@ from tests.gunicorn_service import Pool, installed
 from tests.websocket import WebSocket
 
 pytestmark = pytest.mark.real_programs
-STAYS = {"X-Bulkhead-Stays-Open": "1"}
+STAYS = {"X-Bulkhead-Stays-Open": "60"}
 
 
 @pytest.fixture(scope="session")
@@ -153,6 +153,36 @@ def test_what_stays_open_takes_no_place_of_a_request(asgi: Pool) -> None:
         assert [each.result()[0] for each in busy] == [200, 200]
         assert {each.result()[2][-14:] for each in streams} == {"\ndata: whole\n\n"}
     assert {client.ask("still there") for client in held} == {"one still there"}
+
+
+def test_asking_for_a_stream_does_not_bypass_the_slots(asgi: Pool) -> None:
+    asgi.start("one")
+    asgi.switch("one")
+    (asgi.directory / "hold").touch()
+    with ThreadPoolExecutor(20) as clients:
+        crowd = [clients.submit(asgi.ask, "/hold", headers=STAYS) for _ in range(10)]
+        asgi.wait(lambda: "holding" in asgi.log("one"), "busy")
+        status, headers, _ = asgi.ask("/", headers={"X-Bulkhead-Stays-Open": "1"})
+        assert (status, lower(headers)["x-bulkhead-reason"]) == (503, "queue_timeout")
+        assert asgi.log("one").count("holding") == 1
+        assert asgi.ask("/readyz", headers={"X-Bulkhead-Check": "1"})[0] == 200
+        assert asgi.ask("/")[0] == 200  # from the queue
+        (asgi.directory / "hold").unlink()
+        assert {request.result()[0] for request in crowd} == {200}
+    assert "Traceback" not in asgi.log("one")
+
+
+def test_a_stream_whose_client_left_does_not_end_its_process(wsgi: Pool) -> None:
+    """The stream is older than the timeout, and notices its closed connection at the next write."""
+    wsgi.start("one")
+    wsgi.switch("one")
+    with wsgi.connect() as client:
+        client.sendall(b"GET /ticks HTTP/1.1\r\nHost: x\r\n\r\n")
+        received = b""
+        while received.count(b"tick") < 3:
+            received += client.recv(1000)
+    wsgi.wait(lambda: "ticks stopped" in wsgi.log("one") or "No answer" in wsgi.log("one"), "stopped")
+    assert "No answer" not in wsgi.log("one")
 
 
 def test_the_application_sees_the_clients_connection(pool: Pool) -> None:

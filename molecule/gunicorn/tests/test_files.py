@@ -1,6 +1,7 @@
 """Static files and uploads, which nginx serves while the application is busy."""
 
 from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import quote
 
 import pytest
 from releases import Cluster
@@ -85,6 +86,41 @@ def test_a_link_among_the_uploads_does_not_publish_other_files(cluster: Cluster)
     cluster.node("echo private > /srv/private.txt")
     cluster.node("runuser -u example -- ln -sf /srv/private.txt /mnt/uploads/of-users/link.txt")
     assert " 403 " in cluster.get("/media/of-users/link.txt").stdout
+
+
+@pytest.mark.usefixtures("serving")
+def test_published_uploads_have_types_and_no_hidden_files(cluster: Cluster) -> None:
+    for name in (".env", "a.vtt"):
+        assert cluster.get(f"/save/{name}", options="--data x").stdout.endswith("saved\n")
+    assert " 404 " in cluster.get("/media/of-users/.env").stdout
+    assert headers(cluster.get("/media/of-users/a.vtt").stdout)["content-type"] == "text/vtt"
+    assert headers(cluster.get("/media/of-users").stdout)["location"] == "/media/of-users/"
+    assert headers(cluster.get("/").stdout)["server"] == "nginx"
+
+
+@pytest.mark.parametrize("port", [8001, 8002], ids=["buffered", "unbuffered"])
+@pytest.mark.usefixtures("serving")
+def test_the_application_sends_a_file_with_x_accel_redirect(cluster: Cluster, port: int) -> None:
+    name = quote("März 100%.html")
+    assert cluster.get(f"/save/{name}", options="--data invoice").stdout.endswith("saved\n")
+    download = f"/download?file=/protected/of-users/{name}"
+    response = cluster.ask(download, port).stdout
+    assert response.endswith("\ninvoice")
+    assert headers(response)["content-type"].startswith("text/html")
+    assert headers(response)["cache-control"] == "private, no-cache"
+    assert headers(response)["content-security-policy"].endswith("sandbox")
+
+    response = cluster.ask(f"{download}&Content-Type=application/pdf&Cache-Control=no-store", port, "-r 2-4")
+    assert response.stdout.endswith("\nvoi")
+    assert response.stdout.lower().count("content-type:") == 1
+    assert headers(response.stdout)["content-type"] == "application/pdf"
+    assert headers(response.stdout)["cache-control"] == "no-store"
+    assert "content-security-policy" not in headers(response.stdout)
+
+    assert cluster.ask(f"/download?file=/media/of-users/{name}", port).stdout.endswith("\ninvoice")
+    assert " 404 " in cluster.ask("/download?file=/protected/../../etc/hostname", port).stdout
+    assert cluster.ask(f"/protected/of-users/{name}", port).stdout.endswith("\nhello\n")
+    assert " 404 " in cluster.ask(f"/.bulkhead-protected/protected/of-users/{name}", port).stdout
 
 
 def test_services_for_files_cannot_read_the_applications_settings(cluster: Cluster) -> None:

@@ -1,21 +1,24 @@
 """Websockets and event streams of an ASGI pool, through the load balancer and both proxies of the server.
 
-The pool `live` has 2 request slots and a request timeout of 15 s.
+The pool `live` has 2 request slots, a queue of 3 s and a request timeout of 15 s.
 """
 
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
 from releases import STATE, Cluster
+from test_requests import answered, held, queue
 
 from bulkhead.operations.deploy.release import Release
-from tests.scenario import only_long
+from tests.scenario import only_long, wait_until
 
 testinfra_hosts = ["local://"]
 ROOT = Path(__file__).resolve().parents[3]
+STREAMS = 10  # gunicorn_open_streams_max
 LIVE = "http://127.0.0.1:8081"
 
 
@@ -86,6 +89,31 @@ def test_a_request_that_sends_nothing_ends(cluster: Cluster) -> None:
 
 
 @pytest.mark.usefixtures("serving")
-def test_the_application_sees_the_connection_of_the_load_balancer(cluster: Cluster) -> None:
-    told = cluster.ask("/live/who", 8003, "--header 'X-Forwarded-For: 192.0.2.7'").stdout.splitlines()[-1]
-    assert told == "198.18.16.61 8003 https 192.0.2.7"
+def test_the_application_sees_the_client(cluster: Cluster) -> None:
+    response = cluster.ask("/live/who", 8003, "--header 'X-Forwarded-For: 192.0.2.7'")
+    assert response.stdout.splitlines()[-1] == "192.0.2.7 8003 https 192.0.2.7"
+
+
+@pytest.mark.parametrize(
+    "options",
+    ["--header 'Accept: application/json, text/event-stream' --data x", "--header 'Upgrade: websocket'"],
+)
+@pytest.mark.usefixtures("serving")
+def test_no_header_bypasses_the_queue(cluster: Cluster, options: str) -> None:
+    with ThreadPoolExecutor() as clients, held(cluster, cluster.app):
+        crowd = [clients.submit(cluster.ask, "/live/hold", 8003, options) for _ in range(5)]
+        wait_until(lambda: sum(request.done() for request in crowd) >= 3, 12, "three time out in the queue")
+    responses = [request.result() for request in crowd]
+    assert [answered(response) for response in responses].count("200") == 2
+    assert sum("reason: queue_timeout" in response.stdout.lower() for response in responses) == 3
+
+
+@pytest.mark.usefixtures("serving")
+def test_too_many_streams_do_not_affect_pages(cluster: Cluster) -> None:
+    with ExitStack() as stack:
+        # Earlier tests may have left some open.
+        while queue(cluster, "streams:live", "BACKEND", "scur") < STREAMS:
+            stack.enter_context(chat(cluster))
+        refused = cluster.ask("/live/events?seconds=1", 8003, "--header 'Accept: text/event-stream'")
+        assert "x-bulkhead-reason: streams_full" in refused.stdout.lower()
+        assert cluster.get("/live/", LIVE).stdout.endswith("hello\n")

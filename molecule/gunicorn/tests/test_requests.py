@@ -1,6 +1,7 @@
 """Busy threads, slow clients and hung requests, through a load balancer that checks the server's health.
 
-The pool `web` has 8 threads; `api` has 2, a queue of 1 s, and ends a request after 15 s.
+The pool `web` has 8 threads; `api` has 2, a queue of 1 s and no buffer. It ends a request after 15 s,
+and accepts bodies up to 2 MB.
 """
 
 import csv
@@ -149,10 +150,35 @@ def test_a_request_waits_no_longer_than_its_pool_allows(cluster: Cluster) -> Non
 
 
 @pytest.mark.usefixtures("serving")
-def test_the_application_sees_the_connection_of_the_load_balancer(cluster: Cluster) -> None:
-    """As if it had accepted the connection itself. The scenario's load balancer may name the client."""
-    told = cluster.ask("/who", 8001, "--header 'X-Forwarded-For: 192.0.2.7'").stdout.splitlines()[-1]
-    assert told == "198.18.16.61 8001 https 192.0.2.7"
+@pytest.mark.parametrize("client", ["192.0.2.7", "2001:db8::7"])
+def test_the_application_sees_the_client_that_a_load_balancer_names(cluster: Cluster, client: str) -> None:
+    response = cluster.ask("/who", 8001, f"--header 'X-Forwarded-For: {client}'")
+    assert response.stdout.splitlines()[-1] == f"{client} 8001 https {client}"
+    assert cluster.ask("/who", 8001).stdout.splitlines()[-1] == "198.18.16.61 8001 https -"
+
+
+@pytest.mark.parametrize("framing", ["", "--header 'Transfer-Encoding: chunked'"])
+@pytest.mark.usefixtures("serving")
+def test_bodies_arrive_up_to_the_limit_of_their_pool(cluster: Cluster, framing: str) -> None:
+    def upload(size: int, port: int) -> Result:
+        cluster.connections.run(cluster.builder, f"truncate --size={size} /run/body")
+        return cluster.ask("/upload", port, f"--header Expect: --data-binary @/run/body {framing}")
+
+    limit = 2 * 1024 * 1024
+    assert upload(limit, 8002).stdout.endswith(f"\n{limit}")
+    refused = upload(limit + 1, 8002)
+    assert answered(refused) == "413"
+    assert "x-bulkhead-reason: too_large" in refused.stdout.lower()
+    assert upload(limit + 1, 8001).stdout.endswith(f"\n{limit + 1}")
+
+
+@pytest.mark.usefixtures("serving")
+def test_a_burst_of_quick_requests_waits(cluster: Cluster) -> None:
+    """Five times as many as the pool could serve in its queue timeout at one second each."""
+    with ThreadPoolExecutor() as clients, held(cluster, cluster.app):
+        burst = clients.submit(cluster.ask, "/api/hold?[1-12]", 8002, "--parallel --parallel-immediate")
+        wait_until(lambda: queue(cluster, "queue:api", "BACKEND", "qmax") >= 10, 40, "ten requests wait")
+    assert "queue_full" not in burst.result().stdout
 
 
 @pytest.mark.usefixtures("serving")

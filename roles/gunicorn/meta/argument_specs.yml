@@ -53,7 +53,7 @@ argument_specs:
             required: true
             description: >-
               Parallel requests of each process. One more is for health checks. Each can use a database connection.
-              In a pool with `asgi`, websockets and event streams do not count.
+              In a pool with `asgi`, websockets and event streams count only until they have started.
           timeout_seconds:
             type: int
             required: true
@@ -75,6 +75,14 @@ argument_specs:
             default: true
             description: >-
               Whether requests and responses are buffered for slow clients. Set `false` for pools that stream.
+          buffer_chunked:
+            type: bool
+            default: true
+            description: Whether a WSGI pool that streams still buffers request bodies without a Content-Length.
+          max_body_megabytes:
+            type: int
+            default: 0
+            description: Largest request body. With 0, a buffered body can be as large as the buffer's file system.
       gunicorn_static:
         type: dict
         default: {}
@@ -93,7 +101,18 @@ argument_specs:
         options:
           url:
             type: str
-            description: Start of the URL path, with a slash at both ends.
+            description: Start of their public URL path, with a slash at both ends. Without it, they are private.
+          max_age_seconds:
+            type: int
+            default: 0
+            description: Time for which browsers and CDNs may cache published files.
+          internal_url:
+            type: str
+            default: /protected/
+            description: Start of the paths in the application's X-Accel-Redirect headers, with a slash at both ends.
+          internal_directory:
+            type: str
+            description: Directory of the files behind `internal_url`, if it is not `directory`.
           directory:
             type: str
             description: Directory on the host. The application's group can read it.
@@ -123,7 +142,7 @@ argument_specs:
         type: list
         elements: str
         default: []
-        description: Addresses of the load balancers, whose X-Forwarded-For header is trusted.
+        description: Addresses of the load balancers. The client's address is taken from their X-Forwarded-For.
       gunicorn_keepalive_seconds:
         type: int
         default: 90

@@ -15,20 +15,26 @@ __gunicorn_front: >-
 # What nginx serves without the application.
 __gunicorn_files: >-
   {{ ([{'name': 'static'} | combine(gunicorn_static)] if gunicorn_static | length > 0 else [])
-     + ([{'name': 'media'} | combine(gunicorn_media)] if gunicorn_media | length > 0 else []) }}
+     + ([{'name': 'media', 'url': ''} | combine(gunicorn_media)] if gunicorn_media | length > 0 else []) }}
 __gunicorn_files_gone: "{{ ['static', 'media'] | difference(__gunicorn_files | map(attribute='name')) }}"
 
-# Connections to the request queue: requests, and what stays open in ASGI pools.
+# Directories of the files that the application can send with X-Accel-Redirect, by the start of that header.
+__gunicorn_protected: >-
+  {{ ({gunicorn_media.url: gunicorn_media.directory} if gunicorn_media.url | default('') else {})
+     | combine({gunicorn_media.internal_url | default('/protected/'):
+                gunicorn_media.internal_directory | default(gunicorn_media.directory, true)}) }}
+
+# Connections to the request queue: requests, and the streams of ASGI pools, which pass it twice.
 __gunicorn_queue_connections: >-
   {{ gunicorn_open_files_max
-     + gunicorn_open_streams_max * (gunicorn_pools | selectattr('interface', 'defined')
-                                    | selectattr('interface', 'equalto', 'asgi') | length) }}
+     + 2 * gunicorn_open_streams_max * (gunicorn_pools | selectattr('interface', 'defined')
+                                        | selectattr('interface', 'equalto', 'asgi') | length) }}
 
 # Large requests and responses are counted by size: the next of these, in MB.
 __gunicorn_stored_sizes: [4, 16, 64, 256, 1024, 4096, 16384, 65536]
 # `df` has one line for each of its two paths that exists, after the heading.
-__gunicorn_stored_max_megabytes: >-
-  {{ gunicorn_stored_max_megabytes or __gunicorn_disk.stdout_lines[1] | int // 4 }}
+__gunicorn_disk_megabytes: "{{ __gunicorn_disk.stdout_lines[1] | int }}"
+__gunicorn_stored_max_megabytes: "{{ gunicorn_stored_max_megabytes or __gunicorn_disk_megabytes // 4 }}"
 
 # A dry run on a new host: no service exists yet.
 __gunicorn_bare: "{{ ansible_check_mode and __gunicorn_install is changed }}"

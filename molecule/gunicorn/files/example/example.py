@@ -5,9 +5,11 @@ import pathlib
 import shutil
 import sys
 import time
-from urllib.parse import parse_qs
+from urllib.parse import parse_qs, quote
 
 HERE = pathlib.Path(__file__).parent
+if "EXAMPLE_CRASH" in os.environ:
+    raise RuntimeError("this setting breaks the application")
 
 
 def readyz(_query):
@@ -27,6 +29,24 @@ def stream(query):
         yield b"whole\n"
 
     return "200 OK", pieces()
+
+
+def ticks(_query):
+    def pieces():
+        try:
+            while True:
+                yield b"tick\n"
+                time.sleep(1.8)  # longer than the worker's loop takes
+        finally:
+            print("ticks stopped", flush=True)
+
+    return "200 OK", pieces()
+
+
+def protected(query):
+    """Lets nginx send a file."""
+    headers = [(name, query[name][0]) for name in ("Content-Type", "Cache-Control") if name in query]
+    return "200 OK", [b""], ("X-Accel-Redirect", quote(query["file"][0])), *headers
 
 
 def environment(query):
@@ -62,6 +82,8 @@ def hello(_query):
 PATHS = {
     "/readyz": readyz,
     "/stream": stream,
+    "/ticks": ticks,
+    "/download": protected,
     "/environment": environment,
     "/slow": slow,
     "/api/slow": slow,
@@ -72,14 +94,20 @@ PATHS = {
 }
 
 
+def read_as_django_does(environ):
+    return environ["wsgi.input"].read(int(environ.get("CONTENT_LENGTH") or 0))
+
+
 def application(environ, start_response):
     if environ["PATH_INFO"].startswith("/save/"):
         place = pathlib.Path(os.environ["MEDIA_ROOT"], "of-users")
         place.mkdir(exist_ok=True)
-        (place / environ["PATH_INFO"].removeprefix("/save/")).write_bytes(environ["wsgi.input"].read())
+        (place / environ["PATH_INFO"].encode("latin-1").decode().removeprefix("/save/")).write_bytes(
+            environ["wsgi.input"].read()
+        )
         status, body, *headers = "200 OK", [b"saved\n"]
     elif environ["PATH_INFO"] == "/upload":
-        status, body, *headers = "200 OK", [str(len(environ["wsgi.input"].read())).encode()]
+        status, body, *headers = "200 OK", [str(len(read_as_django_does(environ))).encode()]
     elif environ["PATH_INFO"] == "/who":
         names = ("REMOTE_ADDR", "SERVER_PORT", "wsgi.url_scheme", "HTTP_X_FORWARDED_FOR")
         status, body, *headers = "200 OK", [" ".join(environ.get(name, "-") for name in names).encode()]

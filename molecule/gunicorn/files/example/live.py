@@ -65,6 +65,7 @@ async def slow(scope, _receive, send):
 
 
 async def hold(_scope, _receive, send):
+    print("holding", flush=True)
     while os.path.exists(os.environ.get("EXAMPLE_HOLD", "/run/hold")):
         await asyncio.sleep(0.05)  # poll interval
     await answer(send, "done\n")

@@ -44,6 +44,8 @@ application:
       timeout_seconds: 15
       server_timeout_seconds: 18
       queue_timeout_seconds: 1
+      buffered: false
+      max_body_megabytes: 2
       drain_deadline_seconds: 12
       memory_megabytes: 256
       min_healthy: 0
@@ -55,9 +57,11 @@ application:
       threads: 2
       timeout_seconds: 15
       server_timeout_seconds: 18
+      queue_timeout_seconds: 3
       drain_deadline_seconds: 20
       memory_megabytes: 256
       min_healthy: 0
 # Several scenarios may share two cores.
 gunicorn_start_deadline_seconds: 240
 application_environment: {EXAMPLE_READY: "yes"}
+gunicorn_open_streams_max: 10
