@@ -18,6 +18,14 @@ DERIVED = frozenset(
     }.items()
     for part in parts
 )
+# Bulkhead's value wins over the application's.
+FIXED = DERIVED | {"NODE_NAME", "VOLUMES", "SCHEDULES_FILE"}
+# What an application can get without a line in its description (docs/settings.md).
+PROVIDED = FIXED | {
+    *("DATABASE_URL", "DATABASE_DIRECT_URL", "DATABASE_DIRECT_PORT", "DATABASE_POOLING", "CELERY_BROKER_URL"),
+    *("CACHE_URL", "CACHE_HOST", "CACHE_PORT", "CACHE_USER", "CACHE_PASSWORD", "JOB_QUEUE_URL"),
+    *("RELEASE_ID", "PATH", "TMPDIR", "MEDIA_ROOT", "QUEUES"),
+}
 
 
 def derived_settings(
@@ -30,7 +38,7 @@ def derived_settings(
 ) -> dict[str, object]:
     """The URLs and aliases, without those that the application sets itself. All of them may be secret.
 
-    `cache` has `address`, `port`, `user` and `password`.
+    `cache` has `address`, `port`, `user` and `password`, and `jobs` if it may hold a job queue.
     """
     own = {**environment, **secrets}
     derived: dict[str, object] = {}
@@ -45,6 +53,9 @@ def derived_settings(
         parts = {"HOST": "address", "PORT": "port", "USER": "user", "PASSWORD": "password"}
         derived["CACHE_URL"] = cache_url(cache)
         derived |= {f"CACHE_{part}": cache[name] for part, name in parts.items()}
+        if cache.get("jobs"):
+            # Another database, because Django's cache.clear() empties its own. Celery requires the option.
+            derived["JOB_QUEUE_URL"] = f"{cache_url(cache).removesuffix('/0')}/1?ssl_cert_reqs=required"
     known = {**derived, **own}
     derived |= {alias: known[name] for alias, name in aliases.items() if name in known}
     return {name: value for name, value in derived.items() if name not in own}

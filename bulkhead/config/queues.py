@@ -5,8 +5,8 @@ from typing import Literal
 from pydantic import Field, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config.forms import CronTime
-from bulkhead.config.schema import Model, Name, Positive, Text
+from bulkhead.config.forms import CronTime, QueueName
+from bulkhead.config.schema import Model, Positive, Text
 
 
 class Queue(Model):
@@ -34,7 +34,7 @@ class Schedule(Model):
     """A scheduled task. One scheduler starts it for the whole cluster."""
 
     task: Text = Field(description="The task's name in the application.")
-    queue: Name = Field(description="A queue of `queues`.")
+    queue: QueueName = Field(description="A queue of `queues`.")
     every_seconds: Positive | None = Field(None, description="Interval. Set either this or `cron`.")
     cron: CronTime | None = Field(
         None, description="Five fields as in crontab(5), in UTC. Set either this or `every_seconds`."

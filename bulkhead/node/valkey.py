@@ -36,6 +36,11 @@ class Seen:
         return self.facts["role"] == "master"
 
     @property
+    def is_persistent(self) -> bool:
+        """Not `aof_enabled`, which is 0 while a replica loads a copy."""
+        return self.facts.get("maxmemory_policy") == "noeviction"
+
+    @property
     def follows(self) -> str:
         return self.facts.get("master_host", "")
 

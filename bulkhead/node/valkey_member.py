@@ -12,7 +12,8 @@ the watch closes each connection, and gets its role here. When the primary's hos
 replica with data takes over. When only Valkey ends, the lease is given up at once.
 
 A member that lost contact with the cache long ago counts as empty, because keys may have been deleted since.
-It lets the others go first, and deletes its data if it becomes the primary after all.
+It lets the others go first, and deletes its data if it becomes the primary after all. With an append-only
+file it deletes only the cache (database 0) and keeps the jobs, and a member without any jobs waits longer.
 
 A primary that cannot renew its lease continues while every other member copies it, because then none of them
 can lead. Otherwise it steps down before the lease ends.
@@ -44,6 +45,8 @@ ROUND_SECONDS = 1.0
 SILENT_SECONDS = 5
 # A member without data waits this long for one that has some.
 EMPTY_SECONDS = 5
+# And this long if another one may have jobs on its disk.
+WITHOUT_JOBS_SECONDS = 15
 # Data are stale after this time without the primary. A failover takes one lease, or two if etcd elects too.
 STALE_SECONDS = 3 * TTL_SECONDS
 # For a round that steps down, before the lease ends.
@@ -139,7 +142,7 @@ class Watch:
             self._holds, self._must_flush = True, not self._has_data
             if not seen.leads:
                 self._order("Leading.", "NO", "ONE")
-            self._flush_stale_data()
+            self._flush_stale_data(seen)
 
     def _keep(self, seen: Seen | None) -> None:
         if seen and not seen.leads:
@@ -147,13 +150,13 @@ class Watch:
         elif self._holds:
             self._lease.renew()
             if seen:
-                self._flush_stale_data()
+                self._flush_stale_data(seen)
 
-    def _flush_stale_data(self) -> None:
+    def _flush_stale_data(self, seen: Seen) -> None:
         """Only a primary accepts the command, so it follows the promotion."""
         if self._must_flush:
-            print("Starting empty: this member has no current data.", flush=True)
-            self._valkey.call("FLUSHALL", "ASYNC")
+            print("Starting with an empty cache: this member has no current data.", flush=True)
+            self._valkey.call("FLUSHDB" if seen.is_persistent else "FLUSHALL", "ASYNC")
             self._must_flush, self._current_until = False, time.monotonic() + STALE_SECONDS
 
     def _may_lead(self, seen: Seen) -> bool:
@@ -162,7 +165,8 @@ class Watch:
         self._free_since = self._free_since or now
         if seen.hears_primary:
             return False  # that one only lost its lease, and takes it again
-        return self._has_data or not self._others or now - self._free_since > EMPTY_SECONDS
+        seconds = WITHOUT_JOBS_SECONDS if seen.is_persistent and "db1" not in seen.facts else EMPTY_SECONDS
+        return self._has_data or not self._others or now - self._free_since > seconds
 
     def _step_down(self, seen: Seen | None, why: str) -> None:
         if seen and seen.leads:

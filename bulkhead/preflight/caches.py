@@ -18,14 +18,21 @@ def check(cluster: Cluster) -> list[Problem]:
 
 
 def _needed(cluster: Cluster) -> Iterator[Problem]:
-    if cluster.application is not None and cluster.application.cache and not cluster.group("caches"):
+    application = cluster.application
+    if application is None:
+        return
+    if (application.cache or application.job_queue) and not cluster.group("caches"):
         group = cluster.group_name("caches")
+        field, use = ("cache", "a cache") if application.cache else ("job_queue", "Valkey for its jobs")
         yield Problem(
-            cluster.at("cache"),
-            f"the application needs a cache, but the group {group} has no hosts",
+            cluster.at(field),
+            f"the application needs {use}, but the group {group} has no hosts",
             "true",
             f"Add hosts to {group} in the inventory's hosts.yml, or remove the setting.",
         )
+    if application.job_queue and application.cache is False:
+        hint = "Remove `cache: false`."
+        yield Problem(cluster.at("job_queue"), "jobs need the login of the cache", "true", hint)
 
 
 def _memory(cluster: Cluster, members: list[str]) -> Iterator[Problem]:

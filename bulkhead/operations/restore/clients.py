@@ -20,7 +20,7 @@ from bulkhead.status import facts
 
 APPLIED = """\
 SELECT app || '.' || name FROM django_migrations WHERE applied > to_timestamp({at}) ORDER BY applied, id"""
-FLUSH = "/usr/local/lib/bulkhead/valkey-member call FLUSHALL ASYNC"
+FLUSH = "/usr/local/lib/bulkhead/valkey-member call {} ASYNC"
 SECONDS = 20.0
 # Load balancers find the new primary within seconds.
 LOGIN_SECONDS = 60.0
@@ -62,8 +62,10 @@ def _lines(output: str) -> list[str]:
 def clear_cache(inventory: Inventory, connections: Connections, actions: Actions) -> bool:
     """Returns whether the cache's primary was emptied. Replicas refuse the command, and follow the
     primary."""
+    # Jobs stay, as those in the brokers do.
+    flush = FLUSH.format("FLUSHDB" if inventory.application.get("job_queue") else "FLUSHALL")
     results = connections.each(
-        inventory.hosts("caches"), lambda host: actions.run(host, FLUSH, timeout_seconds=SECONDS)
+        inventory.hosts("caches"), lambda host: actions.run(host, flush, timeout_seconds=SECONDS)
     )
     return any(isinstance(result, Result) for result in results.values())
 

@@ -21,6 +21,9 @@ valkey_login_names: []
 # for a new replica can need as much again, while the application writes.
 valkey_data_megabytes: "{{ valkey_memory_megabytes // 2 }}"
 
+# For job queues: writes go to disk within a second, and are refused at the limit above instead of evicting keys.
+valkey_persistent: false
+
 # The members' user in etcd. It writes to /cache/.
 valkey_etcd_user: cache
 

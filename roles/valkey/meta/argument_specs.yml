@@ -67,6 +67,10 @@ argument_specs:
         type: int
         required: true
         description: Memory of the host.
+      valkey_persistent:
+        type: bool
+        default: false
+        description: Whether Valkey keeps an append-only file and evicts nothing, as job queues need.
       valkey_data_megabytes:
         type: int
         default: "{{ valkey_memory_megabytes // 2 }}"

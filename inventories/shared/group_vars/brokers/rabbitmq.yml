@@ -32,7 +32,8 @@ __rabbitmq_read_only:
 # and Celery's own: delayed tasks (celery_delayed_...), remote control (...celery.pidbox and reply.celery.pidbox),
 # events (celeryev...), results (a UUID).
 __rabbitmq_application_names: >-
-  {{ ([application.name ~ '([._-].*)?'] + application | queues | map(attribute='name') | list
+  {{ ([application.name ~ '([._-].*)?']
+      + application | queues | map(attribute='name') | map('replace', '.', '[.]') | list
       + ['celery.*', 'reply\.celery\..*', '.*\.celery\.pidbox', '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}'])
      | join('|') }}
 
