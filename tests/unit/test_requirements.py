@@ -1,6 +1,7 @@
 """The files in which people list packages, and the lock that a release is built from."""
 
 import subprocess
+import sys
 
 import pytest
 from uv import find_uv_bin
@@ -187,3 +188,60 @@ pytest = "*"
 def test_versions_of_poetry(versions, inside, outside):
     assert allows(versions, inside)
     assert not allows(versions, outside)
+
+
+def poetry_project(root, dependencies, *packages):
+    entries = [
+        f'[[package]]\nname = "{name}"\nversion = "{version}"\n{more}\n' for name, version, more in packages
+    ]
+    files = {
+        "pyproject.toml": f"[tool.poetry.dependencies]\n{dependencies}\n",
+        "poetry.lock": "".join(entries),
+    }
+    return write(root, files)
+
+
+def test_poetry_leaves_out_packages_for_other_platforms_and_pythons(tmp_path):
+    dependencies = """
+pywin32 = {version = "*", platform = "win32"}
+old = {version = "*", python = "<3.9"}
+t = [{version = "1.0", markers = "sys_platform == 'linux'"}, {version = "2.0", platform = "darwin"}]
+[tool.poetry.group.prod.dependencies]
+server = "*"
+"""
+    names = [("pywin32", "1"), ("old", "1"), ("t", "1.0"), ("t", "2.0"), ("server", "3")]
+    root = poetry_project(tmp_path, dependencies, *((*name, "") for name in names))
+    assert lock(root) == ["server==3", "t==1.0"]
+
+
+def test_an_invalid_marker_names_its_package(tmp_path):
+    requires = '[package.dependencies]\nb = {version = "*", markers = " or  or "}'
+    root = poetry_project(tmp_path, 'a = "*"', ("a", "1", requires), ("b", "1", ""))
+    with pytest.raises(SettingsError, match="invalid marker for b"):
+        lock(root)
+
+
+def test_uv_lock_has_the_group_for_production_whatever_uv_it_requires(tmp_path):
+    project = """
+[project]
+name = "shop"
+version = "1"
+[dependency-groups]
+production = ["server"]
+[tool.uv.sources]
+server = {path = "server"}
+"""
+    write(
+        tmp_path,
+        {"pyproject.toml": project, "server/pyproject.toml": '[project]\nname="server"\nversion="1"\n'},
+    )
+    subprocess.run(
+        [find_uv_bin(), "lock", "--offline", "--quiet", "--python", sys.executable], cwd=tmp_path, check=True
+    )
+    write(tmp_path, {"pyproject.toml": f'{project}[tool.uv]\nrequired-version = "==0.5.1"\n'})
+    assert lock(tmp_path) == ["./server"]
+
+
+def test_a_path_from_pip_freeze_under_conda_is_refused(tmp_path):
+    write(tmp_path, {"requirements.txt": "certifi @ file:///build/certifi\n"})
+    assert "pip list --format=freeze" in refusal(tmp_path)

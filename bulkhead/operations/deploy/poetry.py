@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from packaging.markers import Marker
+from packaging.markers import InvalidMarker, Marker
 from packaging.requirements import Requirement
 from packaging.specifiers import InvalidSpecifier, SpecifierSet
 from packaging.utils import canonicalize_name
@@ -16,6 +16,7 @@ from packaging.utils import canonicalize_name
 from bulkhead.errors import SettingsError
 from bulkhead.operations.deploy import indexes
 from bulkhead.operations.deploy.source import read_toml
+from bulkhead.operations.deploy.uv import PRODUCTION
 
 Package = Mapping[str, Any]
 # Poetry also writes ^1.2 and ~1.2, and 1.2 for ==1.2.
@@ -28,6 +29,11 @@ class Wanted:
     versions: str = ""
     marker: str = ""
     extras: frozenset[str] = frozenset()
+    python: str = "*"  # the versions for which it is wanted
+
+
+class _MarkerError(Exception):
+    """With the name of the package."""
 
 
 def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
@@ -49,11 +55,13 @@ def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
     root = ["-e ."] if _is_package(described, project) else []
 
     def lines(python: str | None) -> list[str]:
-        chosen = [
-            package
-            for name in _required(wanted, packages, python)
-            for package in _fitting(packages[name], python)
-        ]
+        try:
+            chosen = _required(wanted, packages, python)
+        except _MarkerError as error:
+            raise SettingsError(
+                f"{file} has an invalid marker for {error}.",
+                mend=f"Lock the packages again, in {project}: poetry lock",
+            ) from None
         found = [
             _line(package, package.get("files") or hashes.get(package["name"], ())) for package in chosen
         ]
@@ -63,7 +71,7 @@ def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
 
 
 def _main(described: Mapping[str, Any]) -> Iterator[Wanted]:
-    """The dependencies of the project, without those of groups."""
+    """The dependencies of the project, and those of its group for production."""
     project, tool = described.get("project", {}), described.get("tool", {}).get("poetry", {})
     for text in project.get("dependencies", ()):
         given = Requirement(text)
@@ -71,6 +79,8 @@ def _main(described: Mapping[str, Any]) -> Iterator[Wanted]:
         yield Wanted(canonicalize_name(given.name), versions, marker, frozenset(given.extras))
     if "dependencies" not in project:
         yield from _dependencies(tool.get("dependencies", {}))
+    for group in PRODUCTION:
+        yield from _dependencies(tool.get("group", {}).get(group, {}).get("dependencies", {}))
 
 
 def _dependencies(table: Mapping[str, Any]) -> Iterator[Wanted]:
@@ -80,25 +90,34 @@ def _dependencies(table: Mapping[str, Any]) -> Iterator[Wanted]:
             is_extra = "extra ==" in each.get("markers", "")
             if name != "python" and (is_extra or not each.get("optional")):
                 versions, extras = each.get("version", ""), frozenset(each.get("extras", ()))
-                yield Wanted(canonicalize_name(name), versions, each.get("markers", ""), extras)
+                platform = f'sys_platform == "{each["platform"]}"' if "platform" in each else ""
+                marker = " and ".join(f"({part})" for part in (each.get("markers"), platform) if part)
+                yield Wanted(canonicalize_name(name), versions, marker, extras, each.get("python", "*"))
 
 
-def _required(wanted: list[Wanted], packages: Mapping[str, list[Package]], python: str | None) -> list[str]:
-    """The names of the wanted packages and all that they require."""
-    waiting = [(each.name, each.extras) for each in wanted if _applies(each.marker, python, frozenset())]
-    done: dict[str, frozenset[str]] = {}
+def _required(
+    wanted: list[Wanted], packages: Mapping[str, list[Package]], python: str | None
+) -> list[Package]:
+    """The wanted packages and all that they require."""
+    waiting = [each for each in wanted if _is_wanted(each, python, frozenset())]
+    extras: dict[str, frozenset[str]] = {}
+    chosen: dict[str, list[Package]] = {}
     while waiting:
-        name, extras = waiting.pop()
-        if name not in packages or (name in done and extras <= done[name]):
+        one = waiting.pop()
+        if one.name not in packages or (one.name in extras and one.extras <= extras[one.name]):
             continue
-        done[name] = done.get(name, frozenset()) | extras
-        for package in _fitting(packages[name], python):
-            waiting += [
-                (other.name, other.extras)
-                for other in _dependencies(package.get("dependencies", {}))
-                if _applies(other.marker, python, done[name])
-            ]
-    return sorted(done)
+        extras[one.name] = extras.get(one.name, frozenset()) | one.extras
+        for package in chosen.setdefault(one.name, _fitting(packages[one.name], one, python)):
+            others = _dependencies(package.get("dependencies", {}))
+            waiting += [other for other in others if _is_wanted(other, python, extras[one.name])]
+    return [package for name in sorted(chosen) for package in chosen[name]]
+
+
+def _is_wanted(wanted: Wanted, python: str | None, extras: frozenset[str]) -> bool:
+    try:
+        return _applies(wanted.marker, python, extras) and (python is None or allows(wanted.python, python))
+    except InvalidMarker:
+        raise _MarkerError(wanted.name) from None
 
 
 def _applies(marker: str, python: str | None, extras: frozenset[str]) -> bool:
@@ -119,17 +138,18 @@ def _applies(marker: str, python: str | None, extras: frozenset[str]) -> bool:
     return any(Marker(marker).evaluate({**environment, "extra": extra}) for extra in extras or {""})
 
 
-def _fitting(versions: list[Package], python: str | None) -> list[Package]:
-    """A lock can have several versions of a package, for different Pythons."""
+def _fitting(versions: list[Package], wanted: Wanted, python: str | None) -> list[Package]:
+    """A lock can have several versions of a package, for different Pythons and platforms."""
     if python is None or len(versions) == 1:
         return versions
     fitting = []
     for package in versions:
         marker = package.get("markers", "")
         marker = marker.get("main", "") if isinstance(marker, dict) else marker
-        if _applies(marker, python, frozenset()) and allows(package.get("python-versions", "*"), python):
+        limits = Wanted(wanted.name, marker=marker, python=package.get("python-versions", "*"))
+        if _is_wanted(limits, python, frozenset()):
             fitting.append(package)
-    return fitting[-1:]
+    return ([package for package in fitting if allows(wanted.versions, package["version"])] or fitting)[-1:]
 
 
 def allows(versions: str, version: str) -> bool:

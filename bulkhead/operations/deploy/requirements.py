@@ -157,7 +157,9 @@ def _of_project(file: Path) -> list[str] | None:
         raise SettingsError(f"{file.parent} has no poetry.lock.", mend="Type `poetry lock` there.")
     if "build-system" in project or "dependencies" in tables.get("dynamic", ()):
         return None
-    return list(tables.get("dependencies", ()))
+    groups = (project.get("dependency-groups", {}), tables.get("optional-dependencies", {}))
+    more = [line for table in groups for name in uv.PRODUCTION for line in table.get(name, ())]
+    return [*tables.get("dependencies", ()), *(line for line in more if isinstance(line, str))]
 
 
 def _of_text(source: Source, file: Path) -> Requirements:
@@ -227,6 +229,11 @@ def _normal(line: str, base: Path, source: Source) -> str:
         return wanted
     place = Path(os.path.normpath(base / found["path"]))
     is_path = found["path"].startswith((".", "/")) or wanted.startswith("file:") or "/" in found["path"]
+    if NAMED_FILE.match(line) and not place.exists():
+        raise SettingsError(
+            f"{line}: {place} does not exist. `pip freeze` writes such paths in conda's environments.",
+            mend="List the packages with their versions: pip list --format=freeze > requirements.txt",
+        )
     if not (editable or (is_path and place.exists()) or found["path"].endswith(ARCHIVES) or place == base):
         return wanted
     _require_inside(place, source, line)

@@ -18,6 +18,7 @@ from bulkhead.operations.deploy import indexes
 from bulkhead.operations.deploy.source import read_toml
 
 EXPORT = ["export", "--frozen", "--no-dev", "--no-header", "--no-annotate", "--offline", "--no-progress"]
+PRODUCTION = ("prod", "production")  # groups and extras that a release needs
 
 
 def has_member(lock: Path, project: Path) -> bool:
@@ -34,7 +35,8 @@ def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
     lock = read_toml(file)
     _require_match(file, project, lock)
     done = subprocess.run(
-        [find_uv_bin(), *EXPORT],
+        # Without the project's settings for uv, which may require another version of it.
+        [find_uv_bin(), *EXPORT, "--no-config", *_production(read_toml(project / "pyproject.toml"))],
         cwd=project,
         env={**os.environ, "UV_PYTHON_DOWNLOADS": "never"},
         capture_output=True,
@@ -50,6 +52,14 @@ def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
     options = indexes.options(url for url in registries if "://" in url)  # the others are directories
     lines = [*options, *done.stdout.replace("\\\n", "").splitlines()]
     return lambda _python: [" ".join(line.split()) for line in lines]
+
+
+def _production(described: dict[str, Any]) -> list[str]:
+    tables = {
+        "--group": described.get("dependency-groups", {}),
+        "--extra": described.get("project", {}).get("optional-dependencies", {}),
+    }
+    return [f"{option}={name}" for option, table in tables.items() for name in PRODUCTION if name in table]
 
 
 def _require_match(file: Path, project: Path, lock: dict[str, Any]) -> None:
