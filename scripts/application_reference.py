@@ -23,6 +23,8 @@ END = "<!-- end of fields -->\n"
 TITLES = {
     "Application": "`application`",
     "Health": "`application.health`",
+    "Checks": "`application.checks`",
+    "Frontend": "A front end",
     "HttpPool": "A pool of kind `http`",
     "Route": "A route",
     "Header": "A route's `header`",

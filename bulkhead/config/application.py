@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field, ValidationError, model_validator
 from pydantic_core import PydanticCustomError
 
+from bulkhead.config.checks import Checks
 from bulkhead.config.defaults import completed
 from bulkhead.config.files import FilesDirectory, Media, Static
 from bulkhead.config.forms import (
@@ -21,6 +22,8 @@ from bulkhead.config.forms import (
     HostName,
     PackageName,
     ProjectPath,
+    PythonVersion,
+    QueueName,
     RelativePath,
     Source,
     UrlPath,
@@ -28,6 +31,7 @@ from bulkhead.config.forms import (
     VariableValue,
     WsgiEntry,
 )
+from bulkhead.config.frontends import Frontend
 from bulkhead.config.pools import Header, HttpPool, Pool, Route, Ssh, TcpPool, one_pool
 from bulkhead.config.problem import Origin, Problem, origin_unknown
 from bulkhead.config.processes import Process, Timer
@@ -105,6 +109,9 @@ class Application(Model):
         description="File with the application's packages, relative to the project's directory. Default: the "
         "first of uv.lock, poetry.lock, requirements.txt and pyproject.toml.",
     )
+    python: PythonVersion | None = Field(
+        None, description="Version of Python, from 3.11 to 3.14, in quotes. Default: Debian's."
+    )
     wsgi: WsgiEntry | None = Field(
         None, description="`module:callable` of WSGI. An application has this, `asgi` or both."
     )
@@ -125,6 +132,13 @@ class Application(Model):
     aliases: dict[VariableName, VariableName] = Field(
         default_factory=dict,
         description="Further names of settings that Bulkhead derives: `{DB_PASSWORD: DATABASE_PASSWORD}`.",
+    )
+    checks: Checks = Field(
+        default_factory=lambda: Checks.model_validate({}),
+        description="Checks of Django's settings before each deploy.",
+    )
+    frontends: tuple[Frontend, ...] = Field(
+        (), description="Front ends that the builder builds before it runs `build`."
     )
     build: tuple[Command, ...] = Field(
         (), description="Commands that the builder runs once, in the release's environment."
@@ -163,6 +177,11 @@ class Application(Model):
         None,
         description="Whether the application gets CACHE_URL. Default: if the group `caches` has hosts.",
     )
+    job_queue: bool = Field(
+        False,
+        description="`true`: the group `caches` writes to disk and evicts nothing, and the application gets "
+        "JOB_QUEUE_URL, for RQ, Huey or Celery's results.",
+    )
     health: Health = Field(
         default_factory=lambda: Health.model_validate({}), description="Paths of the health checks."
     )
@@ -170,7 +189,9 @@ class Application(Model):
         default_factory=one_pool,
         description="Pools by name. Each has its own processes, limits and queue. Default: one pool, `web`.",
     )
-    queues: dict[Name, Queue] = Field(default_factory=dict, description="Queues of background tasks by name.")
+    queues: dict[QueueName, Queue] = Field(
+        default_factory=dict, description="Queues of background tasks by name."
+    )
     schedules: dict[Name, Schedule] = Field(default_factory=dict, description="Scheduled tasks by name.")
     processes: dict[Name, Process] = Field(
         default_factory=dict, description="Long-running commands on worker nodes, by name."

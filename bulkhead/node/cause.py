@@ -43,8 +43,11 @@ _LINES = (
     r"(?:CommandError|SystemCheckError): .*",
     r"Unknown command: .*",
     r"Cannot connect to \S+: .*",
+    r"npm error 404 +'.*' is not in this registry",
+    r"ERR_PNPM_\w+ .*",
     r"ERROR: .*",
     r"[Ee]rror: .+",
+    r"npm error code E\w+",
 )
 # A health check that the program `release` refused.
 _CHECK = re.compile(r"release: .*?(?P<what>/\S* answered (?P<status>\d{3})\b.*)")

@@ -30,7 +30,8 @@ PROGRAM = """
 import sys
 from pathlib import Path
 sys.path.insert(0, {root!r})
-from bulkhead.node.build_release import commands, release
+from bulkhead.node.build_release import commands, conda, release
+conda.REQUIREMENTS = Path({root!r}, "roles/builder/files/conda-requirements.txt")
 release.APPLICATIONS = Path({applications!r})
 sys.exit(commands.main([{what!r}]))
 """

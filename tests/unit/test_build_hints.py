@@ -24,7 +24,7 @@ from bulkhead.node.build_release.hints import of_command, of_packages
         ("fatal: could not read Username for 'https://git.example.com'", "to `builder_secrets`"),
         (
             "ERROR: Could not find a version that satisfies the requirement shelf==1 (from versions: none)",
-            "The package index has no shelf==1 for Python 3.",
+            "The package index has no shelf==1 for the release's Python",
         ),
         ("ERROR: THESE PACKAGES DO NOT MATCH THE HASHES FROM", "lock the packages again"),
     ],

@@ -3,6 +3,8 @@
 import base64
 import hashlib
 import http.server
+import json
+import re
 import shutil
 import subprocess
 import threading
@@ -13,6 +15,7 @@ from build_fakes import Builder, content, sdist
 from uv import find_uv_bin
 
 from bulkhead.node.build_release import packages
+from bulkhead.node.release.receive import unpack
 from bulkhead.operations.deploy import additions
 from bulkhead.operations.deploy import build as builds
 from bulkhead.operations.deploy.build import find_or_build
@@ -308,3 +311,56 @@ def test_files_that_do_not_compile_stop_no_build(tmp_path):
     )
     packages.compile_all(tmp_path, {})
     assert [file.name.partition(".")[0] for file in tmp_path.rglob("*.pyc")] == ["shop"]
+
+
+@pytest.fixture
+def conda():
+    """Settings with which the builder reaches PyPI, conda-forge and npm's registry."""
+    return {"PIP_NO_INPUT": "1"}
+
+
+@only_long
+@pytest.mark.parametrize("version", ["3.12", "3.14"])
+def test_another_python_is_part_of_the_release(builder, shop, conda, version):
+    write(shop, {"requirements.txt": pin(sdist(shop / "packages", "tinyshelf")) + "--find-links packages\n"})
+    release, _ = build(builder, shop, "tinyshelf", secrets=conda, python=version)
+    releases = builder.applications / "shop/releases"
+    unpack(str(release.archive), release.id, releases)
+    (builder.home / "conda").rename(builder.home / "gone")  # as on a host that is no builder
+    try:
+        program = (
+            "import gunicorn, sqlite3, ssl, sys, tinyshelf, zoneinfo; zoneinfo.ZoneInfo('Europe/Berlin'); "
+            "print(sys.version, ssl.create_default_context().cert_store_stats()['x509_ca'] > 10)"
+        )
+        command = [releases / release.id / "venv/bin/python", "-c", program]
+        output = subprocess.run(command, env={}, capture_output=True, text=True, check=True).stdout
+    finally:
+        (builder.home / "gone").rename(builder.home / "conda")
+    assert output.startswith(f"{version}.")
+    assert output.endswith("True\n")
+
+
+@only_long
+@pytest.mark.parametrize("manager", ["npm@10.9.0", "yarn@1.22.22", "yarn@4.5.3", "pnpm@9.15.0"])
+def test_front_ends_are_built_and_leave_no_packages(builder, shop, conda, manager):
+    script = "require('fs').writeFileSync('../proof', String(require('is-number')(7)))"
+    manifest = {
+        "packageManager": manager,
+        "scripts": {"build:css": "node build.js"},
+        "devDependencies": {"is-number": "7.0.0"},
+    }
+    write(shop, {"requirements.txt": "", "ui/package.json": json.dumps(manifest), "ui/build.js": script})
+    frontend = {"directory": "ui", "scripts": ["build:css"]}
+    parts = {"build": [["node", "--version"]], "environment": {"NODE_ENV": "production"}}
+    release, _ = build(builder, shop, secrets=conda, frontends=[frontend], **parts)
+    assert proof(release) == "true"
+    assert not [path for path in content(release) if "node_modules" in path]
+
+    # With the lock file that it wrote, and from the cache alone.
+    locks = {path: text for path, text in content(release).items() if re.search(r"app/ui/.*lock", path)}
+    write(shop, {path.removeprefix("app/"): text.decode() for path, text in locks.items()})
+    offline = {"npm_config_offline": "true", "YARN_ENABLE_NETWORK": "0"}
+    frontends = [{**frontend, "keep_node_modules": True}]
+    release, _ = build(builder, shop, secrets=conda | offline, frontends=frontends, **parts)
+    assert proof(release) == "true"
+    assert any("is-number" in path for path in content(release)) == (manager != "yarn@4.5.3")

@@ -2,6 +2,7 @@
 
     build-release platform                 what archives of this host run on, as JSON
     build-release about                    the same, with the newest format of orders that this program reads
+    build-release python < order.json      the full version of the order's Python
     build-release lock < order.json        the lock for requirements without hashes, on standard output
     build-release build < order.json       builds; progress on standard error, the manifest on standard output
 
@@ -19,13 +20,14 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from bulkhead.node.build_release.release import build, lock
+from bulkhead.node.build_release.release import build, lock, python_version
 from bulkhead.node.build_release.steps import say, shown
 from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
 
-# Orders of 0.1.0 are format 1: `requirements` is a file with hashes.
-FORMAT = 2
+# Orders of 0.1.0 are format 1: `requirements` is a file with hashes. Format 3 added `python` and
+# `frontends`.
+FORMAT = 3
 
 
 def main(arguments: list[str]) -> int:
@@ -44,6 +46,8 @@ def act(arguments: list[str]) -> None:
             print(json.dumps(this_platform()))
         case ["about"]:
             print(json.dumps({**this_platform(), "python": platform.python_version(), "format": FORMAT}))
+        case ["python"]:
+            print(python_version(order()))
         case ["lock"]:
             print(lock(order()), end="")
         case ["build"]:

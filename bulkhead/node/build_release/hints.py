@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import platform
 import re
 from collections.abc import Collection
 
@@ -117,7 +116,7 @@ def of_packages(output: str) -> str:
         )
     if absent := re.search(r"satisfies the requirement ([^\s;]+).*\(from versions: none\)", output):
         return (
-            f"\n  The package index has no {absent[1]} for Python {platform.python_version()}. If a private "
+            f"\n  The package index has no {absent[1]} for the release's Python. If a private "
             "index has it, add that index's URL with credentials to `builder_secrets`, in the vault."
         )
     if "DO NOT MATCH THE HASHES" in output:

@@ -28,6 +28,7 @@ from bulkhead.node.build_release.steps import run, say
 from bulkhead.node.errors import Refusal
 
 INTERPRETER = "/usr/bin/python3"
+DEBIAN_PYTHON = Path(INTERPRETER)
 KEPT_ENVIRONMENTS = 3
 # Python never checks this bytecode: nodes cannot rewrite it, and a release's sources do not change.
 COMPILE = ["-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash"]
@@ -51,21 +52,27 @@ def parse(text: str) -> Lock:
     return Lock(tuple(options), tuple(hashed), tuple(rest), tuple(directories))
 
 
-def pip(home: Path) -> list[str]:
+def pip(home: Path, python: Path = DEBIAN_PYTHON) -> list[str]:
     """The builder's own pip; releases have none. Each Python version gets its own."""
-    own = home / f"pip-{platform.python_version()}"
+    own = home / f"pip-{version_of(python)}"
     if not (own / "complete").exists():
         say("environment: preparing pip, once")
-        subprocess.run([INTERPRETER, "-m", "venv", "--clear", str(own)], check=True, stdout=sys.stderr)
+        subprocess.run([python, "-m", "venv", "--clear", str(own)], check=True, stdout=sys.stderr)
         (own / "complete").touch()
     return [str(own / "bin/python"), "-m", "pip"]
 
 
-def compile_all(place: Path, environment: Mapping[str, str]) -> None:
+def version_of(python: Path) -> str:
+    if python == DEBIAN_PYTHON:
+        return platform.python_version()
+    return subprocess.run([python, "-V"], capture_output=True, text=True, check=True).stdout.split()[1]
+
+
+def compile_all(place: Path, environment: Mapping[str, str], python: Path = DEBIAN_PYTHON) -> None:
     """Compiles bytecode and ignores errors: templates and files for other Pythons do not compile."""
     say(f"bytecode: {place}")
     subprocess.run(
-        [INTERPRETER, *COMPILE, str(place)],
+        [str(python), *COMPILE, str(place)],
         env=environment,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
@@ -75,14 +82,20 @@ def compile_all(place: Path, environment: Mapping[str, str]) -> None:
 
 
 def install(
-    home: Path, lock: Lock, key: Sequence[str], source: Path, target: Path, environment: Mapping[str, str]
+    home: Path,
+    lock: Lock,
+    key: Sequence[str],
+    source: Path,
+    target: Path,
+    environment: Mapping[str, str],
+    python: Path = DEBIAN_PYTHON,
 ) -> Path:
     """Makes the environment `target`: a copy of the one that this builder has for the same `key`. Returns the
     directory in which that one is kept."""
     kept = home / "environments"
     kept.mkdir(exist_ok=True)
-    with _alone(home / "environments.lock"):  # two operators may build at once
-        own = _kept_environment(home, kept, lock, key, source, environment)
+    with alone(home / "environments.lock"):  # two operators may build at once
+        own = _kept_environment(home, kept, lock, key, source, environment, python)
         say(f"packages: those of {own.name}")
         # Faster than shutil, and copies no data on XFS and Btrfs.
         run("copy", ["cp", "--archive", "--reflink=auto", f"{own}/venv", str(target)], environment, home)
@@ -94,7 +107,13 @@ def install(
 
 
 def install_directories(
-    home: Path, lock: Lock, source: Path, target: Path, release: str, environment: Mapping[str, str]
+    home: Path,
+    lock: Lock,
+    source: Path,
+    target: Path,
+    release: str,
+    environment: Mapping[str, str],
+    python: Path = DEBIAN_PYTHON,
 ) -> None:
     """Installs packages of the source itself. Only those in the release can be editable there."""
     application = target.parent / "app"
@@ -114,22 +133,28 @@ def install_directories(
             "--ignore-requires-python",
         ]
         words += [*editable, str(place)]
-        command = [*pip(home), "--python", f"{target}/bin/python", *words]
+        command = [*pip(home, python), "--python", f"{target}/bin/python", *words]
         before = set(place.glob("*"))
         run("packages", command, {**environment, **versions}, application, of_packages, f"pip install {line}")
         if not editable:
             for left in set(place.glob("*")) - before:  # setuptools builds in the source
                 shutil.rmtree(left)
-            compile_all(target, environment)
+            compile_all(target, environment, python)
 
 
-def check(home: Path, target: Path, environment: Mapping[str, str], same_as: Path | None) -> list[str]:
+def check(
+    home: Path,
+    target: Path,
+    environment: Mapping[str, str],
+    same_as: Path | None,
+    python: Path = DEBIAN_PYTHON,
+) -> list[str]:
     """Refuses an environment in which a package is missing. Returns conflicts of versions, which locks may
     have on purpose. `same_as`: a kept environment with the same packages, which has to pass only once."""
     if same_as and (same_as / "passed").exists():
         return []
     done = subprocess.run(
-        [*pip(home), "--python", f"{target}/bin/python", "check"],
+        [*pip(home, python), "--python", f"{target}/bin/python", "check"],
         env=environment,
         stdin=subprocess.DEVNULL,
         capture_output=True,
@@ -149,16 +174,22 @@ def check(home: Path, target: Path, environment: Mapping[str, str], same_as: Pat
 
 
 def _kept_environment(
-    home: Path, kept: Path, lock: Lock, key: Sequence[str], source: Path, environment: Mapping[str, str]
+    home: Path,
+    kept: Path,
+    lock: Lock,
+    key: Sequence[str],
+    source: Path,
+    environment: Mapping[str, str],
+    python: Path,
 ) -> Path:
-    inputs = [platform.python_version(), Path(__file__).read_text(), *key]
+    inputs = [str(python), version_of(python), Path(__file__).read_text(), *key]
     own = kept / hashlib.sha256("\0".join(inputs).encode()).hexdigest()[:24]
     if not (own / "complete").exists():
         shutil.rmtree(own, ignore_errors=True)
         own.mkdir()
         made = own / "venv"
-        run("environment", [INTERPRETER, "-m", "venv", "--without-pip", str(made)], environment, own)
-        command = [*pip(home), "--python", f"{made}/bin/python", "install", "--quiet", "--no-deps"]
+        run("environment", [str(python), "-m", "venv", "--without-pip", str(made)], environment, own)
+        command = [*pip(home, python), "--python", f"{made}/bin/python", "install", "--quiet", "--no-deps"]
         command += ["--no-compile", "--use-pep517"]
         # pip takes hashes for all requirements or for none.
         for name, lines, words in (
@@ -170,7 +201,7 @@ def _kept_environment(
                 file.write_text("\n".join([*lock.options, *lines, ""]))
                 words = [*words, "--requirement", str(file)]
                 run("packages", [*command, *words], environment, source, of_packages, "pip install")
-        compile_all(made, environment)
+        compile_all(made, environment, python)
     (own / "complete").touch()
     os.utime(own)
     newest = sorted(kept.iterdir(), key=lambda path: path.stat().st_mtime, reverse=True)
@@ -179,7 +210,14 @@ def _kept_environment(
     return own
 
 
-def resolve(home: Path, wanted: str, project: Path, source: Path, environment: Mapping[str, str]) -> str:
+def resolve(
+    home: Path,
+    wanted: str,
+    project: Path,
+    source: Path,
+    environment: Mapping[str, str],
+    python: Path = DEBIAN_PYTHON,
+) -> str:
     """The lock for requirements without hashes. `source` has `project`, and both may be written to."""
     with tempfile.TemporaryDirectory(dir=home) as place:
         # Beside the files that it includes.
@@ -188,7 +226,14 @@ def resolve(home: Path, wanted: str, project: Path, source: Path, environment: M
         report = Path(place) / "report.json"
         words = ["install", "--dry-run", "--ignore-installed", "--quiet", "--use-pep517"]
         words += ["--report", str(report), "--requirement", str(requirements)]
-        run("resolving", [*pip(home), *words], environment, project, of_packages, "pip install --dry-run")
+        run(
+            "resolving",
+            [*pip(home, python), *words],
+            environment,
+            project,
+            of_packages,
+            "pip install --dry-run",
+        )
         found = json.loads(report.read_text())["install"]
     return "".join(sorted(f"{line_of(item, source)}\n" for item in found))
 
@@ -218,7 +263,7 @@ def line_of(item: Mapping[str, Any], source: Path) -> str:
 
 
 @contextlib.contextmanager
-def _alone(path: Path) -> Iterator[None]:
+def alone(path: Path) -> Iterator[None]:
     with open(path, "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield

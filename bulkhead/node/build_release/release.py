@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node.build_release import packages, settings
+from bulkhead.node.build_release import frontends, interpreter, packages, settings
 from bulkhead.node.build_release.access import access
 from bulkhead.node.build_release.hints import of_command
 from bulkhead.node.build_release.steps import run, say
@@ -61,12 +61,14 @@ def _built(home: Path, order: Mapping[str, Any], tree: Path) -> dict[str, Any]:
         **placeholders,
         **order["environment"],
     }
+    frontends.build(home, order, tree / "app", environment)
     for command in order["build"]:
         run("build", command, environment, tree / "app", lambda output: of_command(output, placeholders))
     notes += settings.load(tree, environment, placeholders, order["build"])
     for directory in writable:
         shutil.rmtree(directory)
-    packages.compile_all(tree / "app", environment)
+    frontends.clean(order, tree / "app")
+    packages.compile_all(tree / "app", environment, tree / "venv/bin/python")
     manifest = {**this_platform(), "application": order["application"], "id": order["id"]}
     (tree / "release.json").write_text(json.dumps(manifest, indent=2, sort_keys=True) + "\n")
     archive = home / f"{order['id']}.tar.zst"
@@ -93,7 +95,8 @@ def lock(order: Mapping[str, Any]) -> str:
             (source / name).write_text(text, errors="surrogateescape")
             credentials += found
         environment = access(secrets, credentials, _environment(home))
-        result = packages.resolve(home, wanted, source / order["directory"], source, environment)
+        python = interpreter.chosen(home, order.get("python", ""), environment)
+        result = packages.resolve(home, wanted, source / order["directory"], source, environment, python)
     finally:
         shutil.rmtree(source, ignore_errors=True)
     kept.parent.mkdir(exist_ok=True)
@@ -101,6 +104,12 @@ def lock(order: Mapping[str, Any]) -> str:
     part.write_text(result)
     part.replace(kept)
     return result
+
+
+def python_version(order: Mapping[str, Any]) -> str:
+    """The full version for `application.python`. Installs it if necessary."""
+    environment = access(order.get("secrets", {}), (), _environment(Path.home()))
+    return packages.version_of(interpreter.chosen(Path.home(), order["python"], environment))
 
 
 def _environment(home: Path) -> dict[str, str]:
@@ -153,9 +162,11 @@ def _install(
         (target.parent / "requirements.txt").write_text(text)
     allowed = access(secrets, credentials, environment)
     _forget_wheels(home, debian)
-    kept = packages.install(home, locked, key, source, target, allowed)
-    packages.install_directories(home, locked, source, target, order["id"], allowed)
-    return packages.check(home, target, environment, None if locked.directories else kept)
+    python = interpreter.chosen(home, order.get("python", ""), allowed)
+    kept = packages.install(home, locked, key, source, target, allowed, python)
+    interpreter.bundle(python, target.parent, environment)
+    packages.install_directories(home, locked, source, target, order["id"], allowed, python)
+    return packages.check(home, target, environment, None if locked.directories else kept, python)
 
 
 def _texts(requirements: Path) -> Iterator[str]:

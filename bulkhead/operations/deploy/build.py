@@ -28,6 +28,7 @@ from bulkhead.operations.deploy.store import add, file_digest, keep_lock, lock_f
 ON_BUILDER = "/usr/local/lib/bulkhead/build-release"
 BUILD_TIMEOUT_SECONDS = 3600  # packages without wheels can take most of it, once
 FORMAT = 2  # of orders; bulkhead/node/build_release/commands.py reads them
+RUNTIMES_FORMAT = 3  # of those with `python` or `frontends`
 
 
 def builder_of(inventory: Inventory) -> Host:
@@ -44,7 +45,7 @@ def platform_of(connections: Connections, builder: Host) -> Platform:
     return _about(connections, builder)[0]
 
 
-def _about(connections: Connections, builder: Host) -> tuple[Platform, str]:
+def _about(connections: Connections, builder: Host, needed: int = FORMAT) -> tuple[Platform, str]:
     """The builder's platform, and its version of Python."""
     try:
         answer = json.loads(connections.run(builder, f"{ON_BUILDER} about").stdout)
@@ -55,7 +56,7 @@ def _about(connections: Connections, builder: Host) -> tuple[Platform, str]:
         raise HostError(
             builder.name, reason, mend=error.mend or "Converge it: bulkhead converge builders"
         ) from None
-    if answer["format"] < FORMAT:
+    if answer["format"] < needed:
         raise HostError(
             builder.name,
             "its build program is older than this Bulkhead.",
@@ -70,20 +71,28 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
     builder = builder_of(inventory)
     secrets = secrets_of(builder)
     given = inputs.read(application, revision)
-    platform, python = _about(connections, builder)
+    needed = RUNTIMES_FORMAT if application.python or application.frontends else FORMAT
+    common = {"format": needed, "python": application.python or "", "secrets": secrets}
+    platform, python = _about(connections, builder, needed)
+    bundled = ""  # the version of a Python that is not the builder's
+    if application.python and not f"{python}.".startswith(f"{application.python}."):
+        problem = f"Python {application.python} could not be installed"
+        python = bundled = _run(
+            builder, connections, "python", {**common, "id": "python"}, (), problem
+        ).strip()
     kept = store_of(inventory)
     resolved_lock = ""
     if given.requirements.lock:
         lock = given.requirements.lock(python)
     else:
-        file = lock_file(kept, application.name, lock_key(given, platform))
+        file = lock_file(kept, application.name, lock_key(given, platform, bundled))
         if not file.exists():
             say(f"{given.requirements.file} has no hashes: {builder.name} resolves the packages, once")
-            keep_lock(file, _resolve(given, file.stem, builder, connections, secrets))
+            keep_lock(file, _resolve(given, file.stem, builder, connections, common))
             say(f"They are kept in {file}, for all releases with the same requirements.")
         lock, resolved_lock = file.read_text(), file.name
     lock, notes = additions.completed(lock)
-    wanted = release_id(application, given.files, platform, lock)
+    wanted = release_id(application, given.files, platform, lock, bundled)
     fetch(inventory, wanted)
     if archived := stored(kept, wanted):
         say(f"release {wanted} is in the store already")
@@ -91,21 +100,21 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
         return archived
     if not allows(given.requirements.python, python):
         notes.append(
-            f"The project is for Python {given.requirements.python}, and {builder.name} has {python}: "
-            "packages can have no wheel for it, or fail."
+            f"The project is for Python {given.requirements.python}, but is built with {python}. "
+            "If packages fail, set application.python."
         )
     for note in notes:
         say(note)
     say(f"building release {wanted} on {builder.name}")
     varying = inventory.variables.get("application_environment", {})
     order = {
-        "format": FORMAT,
+        **common,
+        "frontends": [frontend.model_dump() for frontend in application.frontends],
         "directory": given.directory,
         "lock": lock,
         "debian": inputs.debian_packages(application),
         "placeholders": placeholders(application, varying),
         "writable": sorted(application.links),
-        "secrets": secrets,
     }
     built = build(
         application,
@@ -143,17 +152,16 @@ def secrets_of(builder: Host) -> dict[str, str]:
 
 
 def _resolve(
-    given: Inputs, name: str, builder: Host, connections: Connections, secrets: Mapping[str, str]
+    given: Inputs, name: str, builder: Host, connections: Connections, common: Mapping[str, Any]
 ) -> str:
     """The lock for requirements without hashes."""
     wanted = given.requirements
     order = {
-        "format": FORMAT,
+        **common,
         "id": name,
         "directory": given.directory,
         "wanted": wanted.wanted,
         "files": wanted.files,
-        "secrets": secrets,
     }
     lines = _run(builder, connections, "lock", order, given.files, "the packages could not be resolved")
     return "".join(f"{line}\n" for line in wanted.options) + lines

@@ -68,14 +68,20 @@ def _below(opened: Source, path: str) -> list[SourceFile]:
 
 
 def release_id(
-    application: Application, files: Sequence[SourceFile], platform: Platform, lock: str = ""
+    application: Application,
+    files: Sequence[SourceFile],
+    platform: Platform,
+    lock: str = "",
+    python: str = "",
 ) -> str:
-    """The same inputs give the same id on every machine."""
+    """The same inputs give the same id on every machine. `python`: the version, unless it is Debian's."""
     digest = hashlib.sha256()
     inputs = {
         "name": application.name,
         "directory": application.directory,
         "lock": lock,
+        "python": python,
+        "frontends": [frontend.model_dump() for frontend in application.frontends],
         "environment": dict(application.environment),
         "build": [list(command) for command in application.build],
         "packages": debian_packages(application),
@@ -98,9 +104,10 @@ def debian_packages(application: Application) -> list[str]:
     return sorted({*application.packages, *application.build_packages})
 
 
-def lock_key(inputs: Inputs, platform: Platform) -> str:
+def lock_key(inputs: Inputs, platform: Platform, python: str = "") -> str:
     """Names the lock that is resolved for requirements without hashes."""
     digest = hashlib.sha256(json.dumps([inputs.requirements.wanted, asdict(platform)]).encode())
+    digest.update(".".join(python.split(".")[:2]).encode())
     files = ((file.path, file.content) for file in inputs.files if file.mode != "l")
     for content in requirements.deciding(files, inputs.requirements):
         digest.update(hashlib.sha256(content).digest())

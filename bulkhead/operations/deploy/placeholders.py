@@ -16,6 +16,7 @@ from bulkhead.config.derived_settings import derived_settings
 
 HOST = "localhost"
 PASSWORD = "placeholder"  # noqa: S105 - it opens nothing
+MEDIA_ROOT = "/var/tmp/bulkhead-build-media"  # noqa: S108 - settings may create directories in it
 # By the end of a setting's name.
 URLS = {
     "DATABASE_URL": f"postgresql://{PASSWORD}:{PASSWORD}@{HOST}:5432/{PASSWORD}",
@@ -53,6 +54,8 @@ CACHE = {"address": HOST, "port": 6379, "user": PASSWORD, "password": PASSWORD}
 def placeholders(application: Application, varying: Mapping[str, object]) -> dict[str, str]:
     """`varying`: the settings of this environment (`application_environment`)."""
     provided = {**PROVIDED, "QUEUES": ",".join(application.queues)}
+    if application.media:
+        provided["MEDIA_ROOT"] = MEDIA_ROOT
     own = {
         **{name: of_name(name) for name in application.secrets},
         **{name: _like(name, value) for name, value in varying.items()},
@@ -61,7 +64,7 @@ def placeholders(application: Application, varying: Mapping[str, object]) -> dic
         {**provided, **application.environment},
         own,
         application.aliases,
-        cache=None if application.cache is False else CACHE,
+        cache=None if application.cache is False else {**CACHE, "jobs": application.job_queue},
         database_scheme="postgis" if "postgis" in application.extensions else "postgresql",
     )
     return {**provided, **own, **{name: str(value) for name, value in derived.items()}}
@@ -81,7 +84,8 @@ def _like(name: str, value: object) -> str:
     """A value of the same kind, so that environments with different values get the same one."""
     text = str(value)
     if "{{" in text or "{%" in text:
-        return HOST if "HOST" in name else of_name(name)
+        host = f'["{HOST}"]' if text.startswith("[") else f"https://{HOST}" if "://" in text else HOST
+        return host if "HOST" in name or "public_hosts" in text else of_name(name)
     if re.fullmatch(r"-?\d+(\.\d+)?", text):
         return "1"
     if text.lower() in ("true", "false", "yes", "no", "on", "off"):

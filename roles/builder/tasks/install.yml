@@ -23,3 +23,6 @@
         group: "{{ builder_user }}"
         mode: "0755"
       - "{{ ['build-release'] | node_programs }}"
+      - path: /usr/local/lib/bulkhead/conda-requirements.txt
+        source: conda-requirements.txt
+        mode: "0644"

@@ -1,0 +1,26 @@
+"""Front ends that the builder builds with Node.js."""
+
+from typing import Annotated
+
+from pydantic import Field
+
+from bulkhead.config.forms import RelativePath
+from bulkhead.config.schema import Model, form
+
+NODE = "22"
+NodeVersion = Annotated[str, form(r"[1-9]\d(\.\d+){0,2}", 'a version of Node.js such as "22"')]
+Script = Annotated[str, form(r"\w[\w:./-]*", "the name of a script in package.json")]
+
+
+class Frontend(Model):
+    """A directory with a package.json. Its lock file decides between npm, yarn and pnpm."""
+
+    directory: RelativePath = Field(".", description="Directory of package.json in the project.")
+    scripts: tuple[Script, ...] = Field(
+        ("build",), description="Scripts of package.json to run, in this order. Default: `build`."
+    )
+    node: NodeVersion = Field(NODE, description="Version of Node.js, in quotes.")
+    keep_node_modules: bool = Field(
+        False,
+        description="`true`: `node_modules` stays in the release, for files that it reads when it runs.",
+    )
