@@ -3,8 +3,10 @@ systemd's EnvironmentFile=. A value can have several lines, such as a key in PEM
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
+from collections.abc import Mapping
 from pathlib import Path
 
 _ENTRY = re.compile(r'([A-Za-z_][A-Za-z0-9_]*)="((?:[^"\\]|\\.)*)"[ \t]*(?:\n|\Z)', re.DOTALL)
@@ -19,6 +21,19 @@ _loaded: set[str] = set()
 def quoted(value: object) -> str:
     """The value as it is in the file. POSIX shells read the same."""
     return '"' + re.sub(r'([\\"`$])', r"\\\1", str(value)) + '"'
+
+
+def text_of(values: Mapping[str, object]) -> str:
+    return "".join(f"{name}={quoted(value)}\n" for name, value in sorted(values.items()))
+
+
+def digests(settings: Mapping[str, Mapping[str, object]]) -> dict[str, str]:
+    """By name, to compare `values`, `secrets` and `aliases` without sending them."""
+    return {
+        name: hashlib.sha256(f"{kind} {name}={value}".encode()).hexdigest()[:12]
+        for kind in ("aliases", "values", "secrets")
+        for name, value in settings.get(kind, {}).items()
+    }
 
 
 def fits(name: str, value: object) -> bool:

@@ -113,6 +113,8 @@ class Release:
     processes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # of long-running commands
     singles: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # of those that run once
     timers: Mapping[str, TimerState] = field(default_factory=dict)
+    settings: Mapping[str, str] | None = None  # digests of those that were last deployed or converged
+    description: Mapping[str, str] = field(default_factory=dict)  # digests of the converged fields
 
 
 @dataclass(frozen=True)
@@ -405,6 +407,8 @@ def _release(found: Mapping[str, Any]) -> Release:
         timers={name: TimerState(**timer) for name, timer in found.get("timers", {}).items()},
         drained=found.get("drained"),
         said=dict(found.get("said", {})),
+        settings=found.get("settings", {}).get("applied"),
+        description=found.get("description", {}),
     )
 
 

@@ -18,6 +18,7 @@ from bulkhead.status import (
     certificates,
     database,
     disks,
+    drift,
     fencing,
     hosts,
     logins,
@@ -110,6 +111,7 @@ def view(inventory: Inventory, facts: Facts) -> View:
         "timers": background.timers(judge),
         "failed_units": hosts.failed_units(judge),
     }
+    drift.drift(judge)
     return View(
         environment=inventory.environment_name,
         sources=inventory.sources,

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from bulkhead.config.derived_settings import derived_settings, direct_settings
+from bulkhead.config.own_settings import converged_fields, own_settings
 from bulkhead.node import service_environment
 
 
@@ -24,6 +25,8 @@ def environment_misfits(environment: Mapping[str, Any]) -> list[str]:
 class FilterModule:
     def filters(self) -> dict[str, Any]:
         return {
+            "converged_fields": converged_fields,
+            "own_settings": own_settings,
             "derived_settings": derived_settings,
             "direct_settings": direct_settings,
             "environment_value": environment_value,

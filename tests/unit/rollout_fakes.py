@@ -11,7 +11,7 @@ from typing import Any
 from cluster_fakes import server, statistics
 
 from bulkhead.cluster.haproxy import Statistics
-from bulkhead.errors import Error, FailedError, HostError
+from bulkhead.errors import Error, FailedError, HostError, RefusedError
 from bulkhead.operations.deploy.plan import AppNode, ServerPool, Target
 
 OLD, NEW = "ba9876543210", "0123456789ab"
@@ -72,6 +72,7 @@ class Played:
         self.left: dict[str, list[int]] = {}
         self.asked: list[str] = []
         self.without_sessions: list[str] = []  # hosts that were switched without sessions
+        self.reverted: list[str] = []  # hosts that got their earlier settings back
         self.silent: list[str] = []  # load balancers that do not answer
         self.migrated = "Applying jobs.0002... OK\n"  # the output of migrations
         self.dead = False
@@ -103,6 +104,13 @@ class Played:
             except FailedError as error:
                 answers[host] = error
         return answers
+
+    def configure(self, hosts: Sequence[str], _release: str) -> Mapping[str, str | Error]:
+        return {host: HostError(host, why) for host in hosts if (why := self.fails.get(("configure", host)))}
+
+    def check(self, host: str, _release: str, _say: Any) -> None:
+        if reason := self.fails.get(("check", host)):
+            raise RefusedError(reason)
 
     def migrate(self, host: str, release: str) -> str:
         self._ask("migrate", host, release)
@@ -149,6 +157,8 @@ class Played:
 
     def switch(self, host: str, target: Target, later: Sequence[str] = (), *, drained: bool = False) -> str:
         self._ask("switch", host, " ".join([target.id, *later]))
+        if target.reverts_settings:
+            self.reverted.append(host)
         if drained:
             self.without_sessions.append(host)
         found = self.nodes[host]

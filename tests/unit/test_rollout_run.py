@@ -20,6 +20,7 @@ from bulkhead.errors import (
     HostError,
     LostError,
     PartialError,
+    RefusedError,
     RolledBackError,
 )
 from bulkhead.operations.deploy import node as careful
@@ -899,3 +900,22 @@ def test_a_probe_of_an_application_without_health_checks() -> None:
 
     assert wrong(302) == wrong(404) == wrong(400, "/api/") == ""
     assert wrong(400) == "/ answered 400 to Host shop.example: add it to ALLOWED_HOSTS"
+
+
+def test_unsafe_settings_stop_a_deploy_before_the_migrations() -> None:
+    cluster = Played(nodes(["app1", "app2"]))
+    cluster.fails["check", "app1"] = "DEBUG is on"
+    with pytest.raises(RefusedError):
+        Operation(cluster).run()
+    assert cluster.asked == []
+
+
+def test_changed_settings_of_the_same_release_roll_out_and_back() -> None:
+    cluster = Played(nodes(["app1", "app2"], current=NEW, changed_settings=("GREETING",)))
+    cluster.fails["switch", "app2"] = "not ready"
+    operation = Operation(cluster)
+    assert (operation.plan.hosts, operation.plan.migrate) == (("app1", "app2"), ())
+    with pytest.raises(RolledBackError):
+        operation.run()
+    assert cluster.reverted == ["app2", "app1"]
+    assert cluster.serving() == {"app1", "app2"}

@@ -8,19 +8,22 @@ import subprocess
 import sys
 import threading
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import IO, Any, TextIO
 
 from bulkhead.node.errors import Refusal
+from bulkhead.node.release import settings
 from bulkhead.node.release.host import Node
-from bulkhead.node.service_environment import read
 
 OUTPUT_SECONDS = 5
+CHECK_SECONDS = 120
 
 
-def as_application(node: Node, release: str) -> dict[str, Any]:
+def as_application(node: Node, release: str, *, staged: bool = True) -> dict[str, Any]:
     """The subprocess arguments that run a command as the application."""
     node.require(release)
     tree = node.releases / release
+    files = settings.environments(node, settings.of_release(node, release, staged=staged))
     return {
         "env": {
             # As the services have them (roles/release/templates/sandbox.conf.j2).
@@ -29,9 +32,9 @@ def as_application(node: Node, release: str) -> dict[str, Any]:
             "LANG": "C.UTF-8",
             "HOME": "/nonexistent",
             "RELEASE_ID": release,
-            **read(node.environment_file),
+            **files[settings.ENVIRONMENT],
             # Settings that differ for commands (role release).
-            **read(f"{node.environment_file}.direct"),
+            **files[settings.DIRECT],
         },
         "cwd": tree / "app",
         "user": node.application,
@@ -45,13 +48,30 @@ def run(node: Node, words: Sequence[str]) -> int:
     """Runs a command in the current release and returns its exit code."""
     if node.current is None:
         raise Refusal("no release is in service here, so no command can run in it; type: bulkhead deploy")
-    setting = as_application(node, node.current)
+    setting = as_application(node, node.current, staged=False)
     if terminal := os.environ.get("TERM"):
         setting["env"] = {"TERM": terminal, **setting["env"]}
     try:
         return subprocess.run(words, **setting, check=False).returncode
     except (FileNotFoundError, PermissionError) as error:
         raise Refusal(f"{words[0]} cannot be run in release {node.current}: {error.strerror}") from None
+
+
+def check(node: Node, release: str, entry: str) -> None:
+    """Prints the problems of the settings that this entry point loads (settings_check.py)."""
+    program = Path(__file__).with_name("settings_check.py").read_text()
+    try:
+        done = subprocess.run(
+            ["python", "-", entry],
+            **as_application(node, release),
+            input=program.encode(),
+            timeout=CHECK_SECONDS,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise Refusal(f"{entry} did not load within {CHECK_SECONDS} s") from None
+    if done.returncode:
+        raise Refusal(f"{entry} does not load, see above")
 
 
 def migrate(node: Node, release: str) -> None:

@@ -8,11 +8,15 @@ of a worker host: queues, scheduler and long-running commands. Each has one syst
 that runs. Background work can be drained: then no boot, converge or deploy starts it until `undrain`.
 
     release receive --id ID --sha256 DIGEST --archive FILE    check and unpack
+    release configure ID < SETTINGS                           stage the settings for ID's next switch
+    release check ID MODULE:APPLICATION                       list the problems of ID's Django settings
     release migrate ID                                        run the application's migrations once
     release after ID COMMAND                                  run the command that ends a deploy
     release start ID                                          start ID beside the release that serves
     release switch ID                                         let ID take over in every service
     release switch ID --later beat singles                    leave these kinds until the next switch
+    release switch ID --revert                                take back the last change of ID's settings
+    release settings                                          write each release's environment files
     release ensure                                            run the current release, now and at boot
     release reload [--kinds ...]                              apply the current environment file
     release drain --by WHO                                    stop background work until `undrain`
@@ -34,8 +38,8 @@ import sys
 from typing import Any
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release import host
-from bulkhead.node.release.application import after, migrate, run
+from bulkhead.node.release import host, settings
+from bulkhead.node.release.application import after, check, migrate, run
 from bulkhead.node.release.listing import listing
 from bulkhead.node.release.services import KINDS
 
@@ -81,6 +85,12 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     action.add_argument("--id", type=release_id, required=True)
     action.add_argument("--sha256", required=True)
     action.add_argument("--archive", required=True)
+    action = actions.add_parser("configure")
+    action.add_argument("id", type=release_id)
+    action = actions.add_parser("check")
+    action.add_argument("id", type=release_id)
+    action.add_argument("entry", metavar="MODULE:APPLICATION")
+    actions.add_parser("settings")
     action = actions.add_parser("migrate")
     action.add_argument("id", type=release_id)
     action = actions.add_parser("after")
@@ -94,6 +104,7 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     action.add_argument(
         "--later", nargs="+", choices=KINDS, default=[], help="kinds that stay on their release for now"
     )
+    action.add_argument("--revert", action="store_true", help="take back the last change of its settings")
     action.add_argument("--drained", action="store_true", help=argparse.SUPPRESS)  # of callers before 0.2
     actions.add_parser("ensure")
     action = actions.add_parser("reload")
@@ -126,7 +137,10 @@ def act(words: argparse.Namespace, action: str) -> int:
     if words.action == "run":
         return run(node, words.words)
     with host.locked(action):
+        settings.install(node)
         change(node, words)
+        if words.action in ("receive", "configure", "settings", "prune"):
+            settings.install(node)
     return 0
 
 
@@ -142,6 +156,12 @@ def change(node: host.Node, words: argparse.Namespace) -> None:
         case "receive":
             os.nice(19)  # a release is thousands of files, and this node answers users meanwhile
             receive(node, words.id, words.sha256, words.archive)
+        case "configure":
+            settings.stage(node, words.id, json.load(sys.stdin))
+        case "settings":
+            settings.discard_staged(node)
+        case "check":
+            check(node, words.id, words.entry)
         case "migrate":
             migrate(node, words.id)
         case "after":
@@ -149,7 +169,7 @@ def change(node: host.Node, words: argparse.Namespace) -> None:
         case "start":
             start(node, words.id)
         case "switch":
-            switch(node, words.id, words.sha256, words.later)
+            switch(node, words.id, words.sha256, words.later, revert=words.revert)
         case "ensure":
             ensure(node)
         case "reload":

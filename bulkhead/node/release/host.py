@@ -39,6 +39,8 @@ class Node:
         self.groups: list[str] = settings["groups"]
         # Directories of a release that are elsewhere, by their path in the application.
         self.links: dict[str, str] = settings.get("links", {})
+        # Digests of the description's fields that only a converge applies.
+        self.description: dict[str, str] = settings.get("description", {})
         # URL path and directory of the static files; empty if nginx serves none here.
         self.static: dict[str, str] = next((role["static"] for role in roles if role.get("static")), {})
         self.services = [

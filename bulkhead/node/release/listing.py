@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Sequence
 from typing import Any
 
-from bulkhead.node.release import host, systemd, timers
+from bulkhead.node.release import host, settings, systemd, timers
 from bulkhead.node.release.host import Node
 from bulkhead.node.release.services import KINDS
 
@@ -40,6 +40,8 @@ def listing(node: Node) -> dict[str, Any]:
             kind: {service.name: services[service] for service in node.services if service.kind == kind}
             for kind in KINDS
         },
+        "settings": settings.listing(node),
+        "description": node.description,
         "timers": timers.listing(node.timers),
         "releases": {release: node.record(release) for release in node.installed()},
     }

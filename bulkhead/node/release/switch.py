@@ -8,9 +8,10 @@ from collections.abc import Collection
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import sync_directory
-from bulkhead.node.release import host, remove, services, static, systemd, timers
+from bulkhead.node.release import host, remove, services, settings, static, systemd, timers
 from bulkhead.node.release.host import Node
-from bulkhead.node.release.services import Process, Single
+from bulkhead.node.release.reload import reload
+from bulkhead.node.release.services import KINDS, Pool, Process, Single
 
 
 def start(node: Node, release: str) -> None:
@@ -25,7 +26,9 @@ def start(node: Node, release: str) -> None:
             service.close_websockets(other)
 
 
-def switch(node: Node, release: str, sha256: str | None, later: Collection[str] = ()) -> None:
+def switch(
+    node: Node, release: str, sha256: str | None, later: Collection[str] = (), *, revert: bool = False
+) -> None:
     """Services of a kind in `later` stay on their release until the next switch."""
     record = node.require(release)
     if sha256 and record["sha256"] != sha256:
@@ -34,6 +37,8 @@ def switch(node: Node, release: str, sha256: str | None, later: Collection[str] 
             f"expected {sha256}; type: bulkhead deploy"
         )
     before = node.current
+    if before == release:
+        change_settings(node, release, revert=revert)
     systemd.refresh(node.units(release))
     if node.drained:
         print("drained: background work stays stopped until `release undrain`", flush=True)
@@ -57,6 +62,8 @@ def switch(node: Node, release: str, sha256: str | None, later: Collection[str] 
             )
         raise
     if before != release:
+        settings.commit(node, release)
+        settings.finish(node, release)
         if before:
             move(node.previous_link, before)
         move(node.current_link, release)
@@ -78,6 +85,25 @@ def switch(node: Node, release: str, sha256: str | None, later: Collection[str] 
     # An instance that failed earlier stays listed until it is reset.
     systemd.systemctl("reset-failed", *node.units("*"), check=False)
     print(f"serving {release}", flush=True)
+
+
+def change_settings(node: Node, release: str, *, revert: bool) -> None:
+    """Reloads the current release with its staged settings. If it fails with them, it gets the old ones."""
+    if revert:
+        if settings.revert(node, release):
+            reload(node, KINDS)
+        return
+    if settings.commit(node, release):
+        try:
+            reload(node, KINDS)
+            pools = [
+                pool for pool, other in host.running(node) if isinstance(pool, Pool) and other == release
+            ]
+            services.wait_ready(pools, release)
+        except Refusal:
+            change_settings(node, release, revert=True)
+            raise
+    settings.finish(node, release)
 
 
 def ensure(node: Node) -> None:

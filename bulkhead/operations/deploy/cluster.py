@@ -7,7 +7,7 @@ import re
 import shlex
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from bulkhead.cluster.connections import Connections, ssh_command
@@ -16,9 +16,10 @@ from bulkhead.cluster.waiting import look_until
 from bulkhead.config.application import Application
 from bulkhead.config.background import services_of
 from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.own_settings import Settings
 from bulkhead.errors import FATAL, Error, FailedError, HostError
 from bulkhead.node import health, probes
-from bulkhead.operations.deploy import facts
+from bulkhead.operations.deploy import checks, facts
 from bulkhead.operations.deploy.failure import failure
 from bulkhead.operations.deploy.plan import Balancers, ServerPool, Target
 from bulkhead.operations.deploy.release import PROGRAM, Release, path_on_node, transfer_seconds
@@ -34,6 +35,7 @@ MARGIN_SECONDS = 60  # what the program and systemd add to a deadline
 MARK_TIMEOUT_SECONDS = 30
 START_TIMEOUT_SECONDS = 60
 PROBE_TIMEOUT_SECONDS = 60
+CHECK_SECONDS = 180  # more than the program's own limit
 # HAProxy keeps idle connections for later requests: one that was silent this long is not a session.
 IDLE_MILLISECONDS = 2000
 # Many nodes are drained at once, and all of them use the same answer of the load balancers for this long.
@@ -42,11 +44,13 @@ BUSY = 75  # exit code of the program while another run of it works on the node
 POLL_SECONDS = 1.0
 
 
-def call(actions: Actions, host: Host, words: str, timeout_seconds: float) -> str:
+def call(actions: Actions, host: Host, words: str, timeout_seconds: float, stdin: str | None = None) -> str:
     """Runs the node's own program (bulkhead/node/release) and returns its output. Waits for a run that
     another controller has left behind, which completes by itself."""
     answer = look_until(
-        lambda: actions.run(host, f"{PROGRAM} {words}", timeout_seconds=timeout_seconds, check=False),
+        lambda: actions.run(
+            host, f"{PROGRAM} {words}", input=stdin, timeout_seconds=timeout_seconds, check=False
+        ),
         lambda answer: answer.code != BUSY,
         seconds=timeout_seconds,
         poll_seconds=POLL_SECONDS,
@@ -70,6 +74,10 @@ class DeployCluster(Protocol):
     has_balancers: bool  # in the inventory; they may still not answer
 
     def send(self, hosts: Sequence[str]) -> Mapping[str, Error | None]: ...
+
+    def configure(self, hosts: Sequence[str], release: str) -> Mapping[str, str | Error]: ...
+
+    def check(self, host: str, release: str, say: Callable[[str], None]) -> None: ...
 
     def migrate(self, host: str, release: str) -> str: ...
 
@@ -100,6 +108,7 @@ class RealDeployCluster:
         actions: Actions,
         application: Application,
         release: Release | None = None,
+        settings: Mapping[str, Settings] | None = None,
     ) -> None:
         self.pools = facts.pools_of(application)
         self.has_balancers = bool(inventory.hosts("load_balancers"))
@@ -108,6 +117,7 @@ class RealDeployCluster:
         self._actions = actions
         self._application = application
         self._release = release  # has the archive to send; None if every node has the release
+        self._settings = settings or {}  # of the hosts whose release program can take them
         # Read here, so that an invalid setting is an error before anything is switched.
         self._switch_seconds, self._migrate_seconds = self._deadlines()
         self._asking = threading.Lock()
@@ -134,6 +144,30 @@ class RealDeployCluster:
             f"receive --id {release.id} --sha256 {release.manifest.sha256} --archive {shlex.quote(target)}"
         )
         call(self._actions, where, words, RECEIVE_TIMEOUT_SECONDS + unpacked / SLOWEST_DISK)
+
+    def configure(self, hosts: Sequence[str], release: str) -> Mapping[str, str | Error]:
+        """Stages the settings and secrets. They take effect when the host switches."""
+
+        def send(host: Host) -> str:
+            settings = json.dumps(self._settings[host.name])
+            return call(self._actions, host, f"configure {release}", START_TIMEOUT_SECONDS, settings)
+
+        return self._connections.each([self._inventory.host(h) for h in hosts if h in self._settings], send)
+
+    def check(self, host: str, release: str, say: Callable[[str], None]) -> None:
+        """Loads the settings through each entry point that a pool uses. Raises RefusedError."""
+        application, problems = self._application, []
+        if host not in self._settings:
+            return
+        for interface in sorted({pool.interface for pool in application.http_pools.values()}):
+            words = f"check {release} {getattr(application, interface)}"
+            try:
+                problems += json.loads(call(self._actions, self._inventory.host(host), words, CHECK_SECONDS))
+            except FATAL:
+                raise
+            except HostError as error:
+                problems.append({"check": "load", "setting": "", "message": error.reason})
+        checks.judge(application.checks, host, problems, say)
 
     def migrate(self, host: str, release: str) -> str:
         where = self._inventory.host(host)
@@ -202,7 +236,10 @@ class RealDeployCluster:
         words = f"switch {target.id} --sha256 {target.sha256}"
         words += f" --later {' '.join(later)}" if later else ""
         words += " --drained" if drained else ""
-        return call(self._actions, where, words, self._switch_seconds[host])
+        words += " --revert" if target.reverts_settings else ""
+        # With new settings for the current release, the services are reloaded one at a time.
+        services = len(self.pools) + sum(map(len, services_of(self._application.model_dump()).values()))
+        return call(self._actions, where, words, self._switch_seconds[host] * services)
 
     def _deadlines(self) -> tuple[dict[str, int], dict[str, int]]:
         """Time limits by node: for a switch, which starts the new instances and drains the old ones; and for

@@ -127,6 +127,8 @@ def node_of(
         workers_drained=drained,
         free_bytes=listing.get("free_bytes"),
         archive_free_bytes=listing.get("archive_free_bytes"),
+        settings=listing.get("settings", {}).get("running"),
+        description=listing.get("description", {}),
     )
 
 

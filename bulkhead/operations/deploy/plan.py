@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from bulkhead.cluster.haproxy import Statistics
 from bulkhead.config.problem import listed
@@ -58,6 +58,9 @@ class AppNode:
     free_bytes: int | None = None
     archive_free_bytes: int | None = None  # where archives arrive, if that is another file system
     has_singles: bool = False  # commands that run once in the cluster
+    settings: Mapping[str, str] | None = None  # digests of those that run; None if its program is too old
+    description: Mapping[str, str] = field(default_factory=dict)  # digests of the converged fields
+    changed_settings: tuple[str, ...] = ()  # names of those that this operation changes
 
     @property
     def later(self) -> tuple[str, ...]:
@@ -85,6 +88,7 @@ class Target:
     bytes: int = 0
     unpacked_bytes: int = 0
     words: str = ""  # its size and date, for the screen
+    reverts_settings: bool = False  # the host runs it already, and gets its earlier settings back
 
 
 @dataclass(frozen=True)
@@ -135,9 +139,11 @@ class DeployPlan:
         return not self.hosts and not self.beats
 
     def way_back(self, node: AppNode) -> Target | None:
-        """The release that the node had before, if it is another one and the node still has it."""
+        """The release that the node had before, if it still has it. None if nothing changes for the node."""
         release = self.before.get(node.host)
-        return node.kept(release) if release != self.target.id else None
+        if release != self.target.id:
+            return node.kept(release)
+        return replace(self.target, reverts_settings=True) if node.changed_settings else None
 
 
 def sizes(total: int, spec: str) -> list[int]:
@@ -202,7 +208,7 @@ def make_plan(
 
     def done(node: AppNode) -> bool:
         right = node.whole and node.current == target.id and node.sha256.get(target.id) == target.sha256
-        return right and node.host not in marked
+        return right and node.host not in marked and not node.changed_settings
 
     todo = [node for node in nodes.values() if not done(node)]
     # First the servers that an interrupted operation left drained, because their pools lack them. Last those
@@ -289,6 +295,8 @@ def lines(
     for node in plan.nodes.values():
         by_release.setdefault(node.current or "without a release", []).append(node.host)
     shown += [f"  now {release}: {listed(hosts)}" for release, hosts in by_release.items()]
+    if changed := sorted({name for node in plan.nodes.values() for name in node.changed_settings}):
+        shown.append(f"  changed settings: {', '.join(changed)}")
     if plan.to_stage:
         shown.append(f"  send and unpack the archive on {listed(plan.to_stage)}")
     if plan.migrate:

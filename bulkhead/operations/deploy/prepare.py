@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -11,11 +12,15 @@ from bulkhead.cluster.connections import Connections, ssh_command
 from bulkhead.cluster.lock import Actions
 from bulkhead.config.application import Application
 from bulkhead.config.inventory import Inventory, store_of
+from bulkhead.config.own_settings import Settings as OwnSettings
+from bulkhead.config.own_settings import converged_fields, differing
+from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
-from bulkhead.operations.deploy import facts, migrations, resume
+from bulkhead.node.service_environment import digests
+from bulkhead.operations.deploy import environment, facts, migrations, resume
 from bulkhead.operations.deploy.build import find_or_build
 from bulkhead.operations.deploy.cluster import RealDeployCluster
-from bulkhead.operations.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, Target, lines, make_plan
+from bulkhead.operations.deploy.plan import DEPLOY, ROLLBACK, AppNode, DeployPlan, Target, lines, make_plan
 from bulkhead.operations.deploy.release import Release
 from bulkhead.operations.deploy.request import DeployRequest
 from bulkhead.operations.deploy.settings import Settings, settings_of
@@ -49,6 +54,11 @@ class Preparation:
 
     def require_sound(self) -> None:
         """Raises RefusedError unless the cluster is fit for the operation."""
+        if self.application.checks.strict and self.plan.operation == DEPLOY and self._outdated:
+            raise RefusedError(
+                f"An older version of Bulkhead set up {listed(self._outdated)}, which cannot check settings.",
+                mend="Run `bulkhead converge` first.",
+            )
         facts.require_sound(
             self.facts,
             self.plan.target,
@@ -60,6 +70,22 @@ class Preparation:
             application=self.application.name,
             on=lambda host, command: f"{ssh_command(self.inventory.host(host))} {command}",
         )
+
+    @property
+    def _outdated(self) -> list[str]:
+        return [host for host, node in self.plan.nodes.items() if node.settings is None]
+
+    def warnings(self) -> list[str]:
+        """What the operation cannot apply."""
+        if self._outdated:
+            hosts = listed(self._outdated)
+            return [f"WARNING: until the next `bulkhead converge`, deploys change no settings on {hosts}."]
+        wanted = converged_fields(self.inventory.variables.get("application", {}))
+        known = [node.description for node in self.plan.nodes.values() if node.description]
+        if fields := sorted({name for description in known for name in differing(description, wanted)}):
+            names = listed(f"application.{name}" for name in fields)
+            return [f"WARNING: only `bulkhead converge` applies the changes of {names}."]
+        return []
 
     def lines(self, connections: Connections) -> list[str]:
         """The plan for the screen."""
@@ -124,8 +150,15 @@ def prepare(
     """Builds the release if need be. Raises an Error if the operation cannot begin."""
     application = inventory.checked_application()
     # First, so that a node that is down is reported before a build, which takes minutes.
-    now = facts.settled(inventory, connections, application)
-    operations = resume.read(inventory, connections)
+    with ThreadPoolExecutor(1) as background:
+        servers, workers = facts.application_hosts(inventory, application)
+        is_rollback = request.operation == ROLLBACK
+        evaluated = background.submit(
+            environment.of_hosts, inventory, [*servers, *workers], only_secrets=is_rollback
+        )
+        now = facts.settled(inventory, connections, application)
+        operations = resume.read(inventory, connections)
+    own_settings = evaluated.result()
     last = history.left_by(operations)
     options = dict(request.options or {})
     operation = request.operation
@@ -160,11 +193,16 @@ def prepare(
     after, owed = resume.last_command(last, operation, target.id, application.after)
     if options.get("no_migrate"):
         migrated, after, owed = True, (), False
-    cluster = RealDeployCluster(inventory, connections, actions, application, release)
+    own_settings = {
+        host: {"secrets": own_settings[host]["secrets"]} if operation == ROLLBACK else own_settings[host]
+        for host, node in now.nodes.items()
+        if node.settings is not None
+    }
+    cluster = RealDeployCluster(inventory, connections, actions, application, release, own_settings)
     plan = make_plan(
         operation,
         target,
-        now.nodes,
+        {host: _with_changes(node, own_settings.get(host, {})) for host, node in now.nodes.items()},
         cluster.pools,
         now.balancers,
         batches=settings.batches if operation == DEPLOY else "100%",
@@ -190,6 +228,13 @@ def prepare(
         from_work_tree=not request.release and not request.resume,
         unfinished=unfinished,
     )
+
+
+def _with_changes(node: AppNode, settings: OwnSettings) -> AppNode:
+    """A rollback has only secrets, and changes no settings of a release that already runs."""
+    if node.current is None or node.settings is None or "values" not in settings:
+        return node
+    return replace(node, changed_settings=tuple(differing(node.settings, digests(settings))))
 
 
 def _existing(inventory: Inventory, release: str, now: facts.DeployFacts) -> tuple[Target, Release | None]:

@@ -59,7 +59,7 @@ class Progress:
         self.switched = {
             host: began
             for host, node in plan.nodes.items()
-            if node.current == plan.target.id and plan.way_back(node) is not None
+            if node.current == plan.target.id != plan.before.get(host) and plan.way_back(node) is not None
         }
         self.switcher.exposures += [
             Exposure(host, plan.target.id, since) for host, since in self.switched.items()

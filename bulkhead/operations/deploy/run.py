@@ -76,6 +76,8 @@ def operate(
         prepared = prepare(inventory, connections, actions, wish, say_line)
         plan = prepared.plan
         operation = replace(operation, kind=plan.operation)  # a resumed run may be a rollback
+        for line in prepared.warnings():
+            say_line(line)
         if prepared.nothing_to_do:
             operation.has_nothing_to_do(
                 f"Release {plan.target.id} already serves on all {len(plan.nodes)} nodes. "
@@ -252,6 +254,7 @@ class Run:
 
     def _forward(self) -> None:
         self._stage()
+        self._configure()
         self._migrate()
         failed = self._progress.failed
         for number, batch in enumerate(self._plan.batches, 1):
@@ -284,6 +287,21 @@ class Run:
                 progress.fail(NodeFailure(host, answer.reason, serves=True))
         progress.write("staged", nodes=[host for host in hosts if host not in progress.failed])
         self._require_budget("no node was switched")
+
+    def _configure(self) -> None:
+        """Sends the settings, and lets an application server load them."""
+        progress, plan = self._progress, self._plan
+        hosts = [host for host in plan.hosts if host not in progress.failed]
+        for host, answer in self._cluster.configure(hosts, plan.target.id).items():
+            if isinstance(answer, FATAL):
+                raise answer
+            if isinstance(answer, Error):
+                progress.fail(NodeFailure(host, answer.reason, serves=True))
+        self._require_budget("no node was switched")
+        servers = [host for host in hosts if plan.nodes[host].has_pools and host not in progress.failed]
+        if servers and plan.operation == DEPLOY:
+            self._check_stop()
+            self._cluster.check(servers[0], plan.target.id, progress.say)
 
     def _migrate(self) -> None:
         if not self._plan.migrate:

@@ -18,8 +18,12 @@ class WayBack:
         """Always raises: RolledBackError, or FailedError if a node could not go back."""
         progress, target = self._progress, self._plan.target.id
         progress.going_back = True
-        # A node that had this release before the deploy has nothing to go back to.
-        switched = [host for host in reversed(progress.switched) if self._plan.before.get(host) != target]
+        # A node that had this release and these settings before the deploy has nothing to go back to.
+        switched = [
+            host
+            for host in reversed(progress.switched)
+            if self._plan.before.get(host) != target or self._plan.nodes[host].changed_settings
+        ]
         hosts = [*switched, *self._unfinished()]
         progress.write("rolling back", nodes=hosts)
         progress.say(f"rolling back: {listed(hosts)}")

@@ -8,6 +8,12 @@ release_secret_environment: {}
 # Settings that are different for migrations, the scheduler and other commands. They may be secret as well.
 release_direct_environment: {}
 
+# The part of the settings above that a deploy may replace: `values`, `secrets` and `aliases`, each by name.
+release_own_settings: {}
+
+# Digests of the description's fields that only a converge applies. `bulkhead status` compares them.
+release_description: {}
+
 # Directory of releases, with the links `current` and `previous`.
 release_directory: "/srv/{{ release_application }}"
 

@@ -29,6 +29,15 @@ argument_specs:
         default: {}
         no_log: true
         description: Settings with another value for migrations, the scheduler, long-running commands and timers.
+      release_own_settings:
+        type: dict
+        default: {}
+        no_log: true
+        description: The part of the settings that a deploy may replace, as `values`, `secrets` and `aliases`.
+      release_description:
+        type: dict
+        default: {}
+        description: Digests of the description's fields that only a converge applies.
       release_directory:
         type: str
         default: "/srv/{{ release_application }}"

@@ -32,6 +32,17 @@
         mode: "0640"
         secret: true
         notify: application settings changed
+      - path: /etc/{{ release_application }}/settings.json
+        content: "{{ release_own_settings | to_nice_json(sort_keys=true) }}\n"
+        mode: "0600"
+        secret: true
+      # The differences that deploys and rollbacks have made (bulkhead/node/release/settings.py).
+      - path:
+          - /etc/{{ release_application }}/settings.deployed.json
+          - "{{ release_directory }}/current/settings.json"
+        absent: true
+        secret: true
+        notify: application settings changed
       - path: "{{ __release_trusted_file }}"
         content: "{{ release_trusted_certificates | map('trim') | join('\n') }}\n"
         when: "{{ release_trusted_certificates | length > 0 }}"
@@ -50,6 +61,12 @@
         mode: "0644"
         notify: Reload systemd
   register: release_settings_written # read by playbooks/old_logins.yml
+
+# The files are derived from those above, whose changes are reported there.
+- name: Write the environment of each release
+  ansible.builtin.command:
+    cmd: /usr/local/lib/bulkhead/release settings
+  changed_when: false
 
 # Before the services: systemd starts none of them while a writable directory is missing.
 - name: Create the application's writable directories

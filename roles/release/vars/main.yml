@@ -8,6 +8,7 @@ __release_settings:
   migrate_deadline_seconds: "{{ release_migrate_deadline_seconds }}"
   groups: ["{{ release_certificate_group }}"]
   links: "{{ release_links }}"
+  description: "{{ release_description }}"
 
 # A leading `-` allows the directory to be missing, such as the mount point of a volume.
 __release_created_paths: "{{ release_writable_paths | reject('match', '-') | map('regex_replace', '^[+]', '') }}"

@@ -39,6 +39,8 @@ release_secret_environment: >-
      | combine(release_environment
                | derived_settings(__release_secrets, application.aliases | default({}, true), cache=__release_cache,
                                   database_scheme=__release_database_scheme)) }}
+release_own_settings: "{{ application | own_settings(application_environment, application_secrets | default({})) }}"
+release_description: "{{ application | converged_fields }}"
 # With PgBouncer, commands such as migrations and the scheduler still connect directly.
 release_direct_environment: >-
   {{ release_environment | direct_settings(__release_secrets, application.aliases | default({}, true),
@@ -52,7 +54,8 @@ __release_database_scheme: >-
   {{ 'postgis' if 'postgis' in application.extensions | default([], true) else 'postgresql' }}
 __release_cache: >-
   {{ {'address': virtual_addresses | addresses_of_kind('internal') | first, 'port': 6379,
-      'user': application.name ~ login_suffix, 'password': valkey_application_password}
+      'user': application.name ~ login_suffix, 'password': valkey_application_password,
+      'jobs': application.job_queue | default(false)}
      if groups[caches_group] | default([]) | length > 0 and application.cache | default(true) is not false else {} }}
 __release_secrets: >-
   {{ dict(__release_secret_names | zip(__release_secret_names | map('extract', application_secrets)))

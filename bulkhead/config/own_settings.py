@@ -1,0 +1,55 @@
+"""The parts of a description that a deploy applies, and those that need a converge.
+
+Functions of the plain description, because `bulkhead status` has no time to load the models.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from bulkhead.config.derived_settings import FIXED, PROVIDED
+
+Settings = dict[str, dict[str, str]]  # `values`, `secrets` and `aliases`, each by name
+
+DEPLOYED_FIELDS = {
+    *("source", "ref", "directory", "overlay", "requirements", "python", "frontends", "build", "after"),
+    *("environment", "secrets", "aliases", "checks"),
+}
+
+
+def own_settings(
+    application: Mapping[str, Any], environment: Mapping[str, Any], secrets: Mapping[str, Any]
+) -> Settings:
+    """`environment` and `secrets` are the variables application_environment and application_secrets."""
+    fixed = {*FIXED, *(["MEDIA_ROOT"] if application.get("media") else [])}
+    fixed |= {"QUEUES"} if application.get("queues") else set()
+    parts = {
+        "values": {**(application.get("environment") or {}), **environment},
+        "secrets": {name: secrets[name] for name in application.get("secrets") or () if name in secrets},
+        "aliases": application.get("aliases") or {},
+    }
+    return {
+        kind: {str(name): str(value) for name, value in part.items() if name not in fixed}
+        for kind, part in parts.items()
+    }
+
+
+def converged_fields(application: Mapping[str, Any]) -> dict[str, str]:
+    """A digest of each field that only a converge applies."""
+    fields = {name: value for name, value in application.items() if name not in DEPLOYED_FIELDS}
+    # Only a converge can give such a name Bulkhead's value again.
+    for name in ("environment", "secrets", "aliases"):
+        if replaced := sorted(PROVIDED.intersection(application.get(name) or ())):
+            fields[name] = replaced
+    return {
+        str(name): hashlib.sha256(json.dumps(value, sort_keys=True, default=str).encode()).hexdigest()[:12]
+        for name, value in fields.items()
+    }
+
+
+def differing(first: Mapping[str, str], second: Mapping[str, str]) -> list[str]:
+    """The names whose digests differ, or that only one side has."""
+    return sorted(name for name in {*first, *second} if first.get(name) != second.get(name))

@@ -1,0 +1,187 @@
+"""The application's own settings for each release on this host.
+
+A converge writes the environment files in /etc/APP, and lists which of their values are the application's.
+A deploy may bring others. Plain settings and aliases then belong to the release, so that a rollback restores
+them. Secrets belong to the host, so that every release gets the current ones.
+
+Services read `etc/environment` of their release. `etc` is a link to /etc/APP, or to a directory with the
+differences applied. A converge removes the deployed secrets and the current release's record, so it wins.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from bulkhead.node.files import replace
+from bulkhead.node.release.host import Node
+from bulkhead.node.service_environment import digests, read, text_of
+
+Settings = dict[str, Any]  # `values`, `aliases` and `secrets`, each by name
+
+# In /etc/APP. The second exists only if a deploy has changed something since the converge.
+CONVERGED = "settings.json"
+DEPLOYED = "settings.deployed.json"
+# In a release. The record has the names of its secrets only. Without one, it has the converged settings.
+RECORD = "settings.json"
+STAGED = "settings.staged.json"  # for its next switch
+UNDO = "settings.undo.json"  # from before a change of the current release's settings
+
+ENVIRONMENT, DIRECT = "environment", "environment.direct"
+
+
+def _read(file: Path) -> Any:
+    try:
+        return json.loads(file.read_text())
+    except FileNotFoundError:
+        return None
+
+
+def _write(file: Path, content: Any) -> None:
+    if content is None:
+        file.unlink(missing_ok=True)
+    else:
+        replace(file, json.dumps(content), 0o600)
+
+
+def _etc(node: Node) -> Path:
+    return Path(node.environment_file).parent
+
+
+def _converged(node: Node) -> Settings:
+    return {"values": {}, "aliases": {}, "secrets": {}, **(_read(_etc(node) / CONVERGED) or {})}
+
+
+def _record_of(settings: Settings) -> Settings:
+    return {**settings, "secrets": sorted(settings["secrets"])}
+
+
+def _deployed(node: Node) -> Settings:
+    """The record of the last deploy or converge, and every secret that this host knows."""
+    converged = _converged(node)
+    return _read(_etc(node) / DEPLOYED) or {"record": _record_of(converged), "secrets": converged["secrets"]}
+
+
+def _with_secrets(record: Settings, secrets: Mapping[str, str]) -> Settings:
+    return {**record, "secrets": {name: secrets[name] for name in record["secrets"] if name in secrets}}
+
+
+def of_release(node: Node, release: str, *, staged: bool = False) -> Settings:
+    tree = node.releases / release
+    new = (_read(tree / STAGED) if staged else None) or {"secrets": {}}
+    record = _record_of(new) if "values" in new else _read(tree / RECORD) or _record_of(_converged(node))
+    return _with_secrets(record, _deployed(node)["secrets"] | new["secrets"])
+
+
+def environments(node: Node, settings: Settings) -> dict[str, dict[str, str]]:
+    """The content of both environment files."""
+    converged = _converged(node)
+    common, direct = (read(_etc(node) / name) for name in (ENVIRONMENT, DIRECT))
+    old, new = (side["values"] | side["secrets"] for side in (converged, settings))
+    if old == new and converged["aliases"] == settings["aliases"]:
+        return {ENVIRONMENT: common, DIRECT: direct}
+    for values in (common, direct):
+        for name in (*old, *new, *converged["aliases"], *settings["aliases"]):
+            values.pop(name, None)
+    common |= new
+    for values in (common, direct):
+        aliases = settings["aliases"].items()
+        values |= {alias: values[name] for alias, name in aliases if name in values and alias not in new}
+    return {ENVIRONMENT: common, DIRECT: direct}
+
+
+def install(node: Node) -> None:
+    """Brings the environment files of all releases up to date."""
+    converged, installed = _converged(node), node.installed()
+    copies = _etc(node) / "releases"
+    used = set()
+    for release in installed:
+        settings = of_release(node, release, staged=release != node.current)
+        directory = _etc(node)
+        if settings != converged:
+            directory = copies / release
+            used.add(directory)
+            for place in (copies, directory):
+                place.mkdir(exist_ok=True)
+                place.chmod(0o755)  # /etc/APP keeps other users out
+            for name, values in environments(node, settings).items():
+                replace(directory / name, text_of(values), 0o640, node.application)
+        link = node.releases / release / "etc"
+        if not link.is_symlink() or link.readlink() != directory:
+            beside = link.with_name(".etc.new")
+            beside.unlink(missing_ok=True)
+            beside.symlink_to(directory)
+            os.replace(beside, link)
+    for directory in set(copies.glob("*")) - used:
+        shutil.rmtree(directory)
+
+
+def stage(node: Node, release: str, settings: Settings) -> None:
+    """Keeps the settings for the release's next switch. A rollback sends only `secrets`."""
+    node.require(release)
+    tree = node.releases / release
+    discard_staged(node, keep=release if _is_interrupted(tree) else "")
+    _write(tree / STAGED, settings)
+
+
+def _is_interrupted(tree: Path) -> bool:
+    """Whether the release's services may not have been reloaded after a change."""
+    return (tree / UNDO).exists() and (tree / STAGED).exists()
+
+
+def commit(node: Node, release: str) -> bool:
+    """Makes the staged settings the release's. Returns whether its running services must be reloaded."""
+    tree, converged = node.releases / release, _converged(node)
+    before, after = of_release(node, release), of_release(node, release, staged=True)
+    if node.current not in (None, release):
+        leaving = node.releases / node.current / RECORD
+        _write(leaving, _read(leaving) or _record_of(converged))
+    elif node.current and before != after and not _is_interrupted(tree):
+        _write(tree / UNDO, [_read(tree / RECORD), _read(_etc(node) / DEPLOYED)])
+    if staged := _read(tree / STAGED):
+        last = _deployed(node)
+        record = _record_of(staged) if "values" in staged else last["record"]
+        deployed = {"record": record, "secrets": last["secrets"] | staged["secrets"]}
+        is_new = deployed != {"record": _record_of(converged), "secrets": converged["secrets"]}
+        _write(_etc(node) / DEPLOYED, deployed if is_new else None)
+    _write(tree / RECORD, None if _record_of(after) == _record_of(converged) else _record_of(after))
+    install(node)
+    return release == node.current and _is_interrupted(tree)
+
+
+def finish(node: Node, release: str) -> None:
+    _write(node.releases / release / STAGED, None)
+
+
+def revert(node: Node, release: str) -> bool:
+    """Takes back the last change of the current release's settings. Returns whether there was one."""
+    tree = node.releases / release
+    undo = _read(tree / UNDO)
+    finish(node, release)
+    if undo:
+        _write(tree / RECORD, undo[0])
+        _write(_etc(node) / DEPLOYED, undo[1])
+        _write(tree / UNDO, None)
+        install(node)
+    return bool(undo)
+
+
+def discard_staged(node: Node, keep: str = "") -> None:
+    """So that no later switch applies the settings of a deploy that has failed."""
+    for release in set(node.installed()) - {keep}:
+        for name in (STAGED, UNDO):
+            _write(node.releases / release / name, None)
+
+
+def listing(node: Node) -> dict[str, dict[str, str]]:
+    """Digests of the settings that were last deployed or converged, and of those that run now."""
+    deployed, current = _deployed(node), node.current
+    is_known = current is not None and not _is_interrupted(node.releases / current)
+    return {
+        "applied": digests(_with_secrets(deployed["record"], deployed["secrets"])),
+        "running": digests(of_release(node, current)) if current and is_known else {},
+    }

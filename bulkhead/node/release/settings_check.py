@@ -1,0 +1,203 @@
+"""Loads a release's WSGI or ASGI module as its servers do, and checks Django's real settings.
+
+The release's own Python runs this, in the application's directory. It prints a JSON list of problems, each
+with `check`, `setting` and `message`, and never a value.
+"""
+
+from __future__ import annotations
+
+import importlib
+import json
+import os
+import re
+import sys
+import traceback
+from collections.abc import Collection, Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+Problem = tuple[str, str, str]  # the check, the setting's path, and the message
+
+OVERLAY = "bulkhead_settings"
+MODULE = "DJANGO_SETTINGS_MODULE"
+# Settings with a key that the application itself trusts. A placeholder for another service opens nothing.
+KEY = re.compile(r"SECRET(_?KEY)?(S|_FALLBACKS)?$|(SIGNING|ENCRYPTION|HMAC|JWT|FERNET)_?KEYS?$")
+OF_ANOTHER_SERVICE = re.compile(
+    r"CLIENT|CONSUMER|API|AUTH\d|OAUTH|SOCIAL|CAPTCHA|TURNSTILE|AWS|S3|STRIPE|APP_S"
+)
+# Django's defaults for an unnamed host, and those of the libraries for queues.
+SERVICES = re.compile(
+    r"CACHES|CHANNEL_LAYERS|RQ(_QUEUES)?|HUEY|Q_CLUSTER|TASKS|DRAMATIQ_\w+|CACHEOPS_REDIS|SESSION_REDIS"
+    r"|(CELERY_)?(BROKER_URL|RESULT_BACKEND)"
+)
+LOCAL = re.compile(
+    r"(^|//|@)(localhost|127(\.\d+){3}|0\.0\.0\.0|\[?::1\]?)($|[:/?])|^(\w+\+)?(unix|socket):"
+    r"|^(rediss?|amqps?|pyamqp)://(?=$|/)",
+    re.IGNORECASE,
+)
+LARGEST_FILE_BYTES = 1_000_000
+SHORTEST_PART = 12  # a shorter key may be part of other text by chance
+DEEPEST = 8
+# Read before the application can add a .env file to it.
+GIVEN = dict(os.environ)
+
+
+def is_own_key(setting: str, names: Collection[str]) -> bool:
+    """`names`: all settings. X_SECRET beside X_ID is the login to another service."""
+    setting = setting.upper()
+    login = [setting.removesuffix("SECRET") + part for part in ("ID", "KEY", "CLIENT_ID")]
+    return bool(KEY.search(setting) and not OF_ANOTHER_SERVICE.search(setting)) and not any(
+        name in names for name in login
+    )
+
+
+def texts(value: Any, path: str, depth: int = 0) -> Iterator[tuple[str, str]]:
+    """Every string in a setting, with its path."""
+    if isinstance(value, bytes):
+        value = value.decode(errors="replace")
+    if isinstance(value, str):
+        yield path, value
+    elif depth < DEEPEST and isinstance(value, Mapping):
+        for key, item in value.items():
+            yield from texts(item, f"{path}.{key}", depth + 1)
+    elif depth < DEEPEST and isinstance(value, list | tuple | set):
+        for item in value:
+            yield from texts(item, path, depth + 1)
+
+
+def source_files() -> Iterator[Path]:
+    for directory, names, files in os.walk("."):
+        names[:] = [name for name in names if name not in ("node_modules", "__pycache__", "locale")]
+        for name in files:
+            file = Path(directory, name)
+            is_text = file.suffix in ("", ".py", ".ini", ".cfg", ".toml", ".yml", ".yaml", ".json", ".txt")
+            if (is_text or "env" in name) and file.is_file() and file.stat().st_size < LARGEST_FILE_BYTES:
+                yield file
+
+
+def files_with(values: set[str]) -> dict[str, str]:
+    """The first source file that has each value."""
+    places: dict[str, str] = {}
+    for file in sorted(source_files(), key=lambda file: (file.suffix != ".py", "settings" not in str(file))):
+        content = file.read_text(errors="replace")
+        for value in values - places.keys():
+            if value in content:
+                places[value] = str(file)
+    return places
+
+
+def replaced_keys(final: str) -> set[str]:
+    """Values of SECRET_KEY in the project's modules that the final settings no longer have."""
+    here = os.getcwd() + os.sep
+    spaces = [getattr(module, "__dict__", {}) for module in list(sys.modules.values())]
+    keys = [space.get("SECRET_KEY") for space in spaces if str(space.get("__file__")).startswith(here)]
+    return {key for key in keys if isinstance(key, str) and key and key != final}
+
+
+def keys(values: Mapping[str, Any]) -> Iterator[Problem]:
+    final = next(texts(values.get("SECRET_KEY"), ""), ("", ""))[1]
+    replaced = replaced_keys(final)
+    suspects: dict[tuple[str, str], None] = {}
+    for name, value in values.items():
+        for path, text in texts(value, name):
+            if any(key == text or (len(key) >= SHORTEST_PART and key in text) for key in replaced):
+                yield "secret_key", path, f"{path} has a copy of the project's own SECRET_KEY"
+            elif text and is_own_key(path, values) and (path == "SECRET_KEY" or text != final):
+                suspects[path, text] = None
+    places = files_with({text for _, text in suspects})
+    for path, text in suspects:
+        if text in places:
+            yield "secret_key", path, f"{path} is in the source ({places[text]}), so it is not secret"
+    is_given = any(value == final or (len(value) >= 32 and value in final) for value in GIVEN.values())
+    if final not in places and not (final and is_given):
+        yield "secret_key", "SECRET_KEY", "SECRET_KEY is not from the vault"
+
+
+def databases(values: Mapping[str, Any]) -> Iterator[Problem]:
+    for alias, database in values.get("DATABASES", {}).items():
+        path, engine = f"DATABASES.{alias}", str(database.get("ENGINE") or "dummy")
+        host = str(database.get("HOST") or database.get("OPTIONS", {}).get("host") or GIVEN.get("PGHOST", ""))
+        if re.search("sqlite|spatialite", engine):
+            yield "sqlite", path, f"{path} is SQLite, so each host would have its own data"
+        elif "dummy" not in engine and (host[:1] in ("", "/") or LOCAL.search(host)):
+            yield "localhost", path, f"{path} is on localhost, where no database runs"
+
+
+def services(values: Mapping[str, Any]) -> Iterator[Problem]:
+    for name in filter(SERVICES.fullmatch, values):
+        # Celery prefers these variables to its settings.
+        if f"CELERY_{name.removeprefix('CELERY_')}" in GIVEN:
+            value = GIVEN[f"CELERY_{name.removeprefix('CELERY_')}"]
+        else:
+            value = values[name]
+        paths = [path for path, text in texts(value, name) if LOCAL.search(text)]
+        for path in dict.fromkeys([*paths, *default_hosts(name, value)]):
+            yield "localhost", path, f"{path} is on localhost, where no cache or broker runs"
+
+
+def default_hosts(name: str, value: Any) -> Iterator[str]:
+    """Paths of settings that name no server, for libraries that then use localhost."""
+    if name == "CHANNEL_LAYERS" and isinstance(value, Mapping):
+        for alias, layer in value.items():
+            if "redis" in str(layer.get("BACKEND")).lower() and not layer.get("CONFIG", {}).get("hosts"):
+                yield f"{name}.{alias}"
+    elif name == "HUEY" and isinstance(value, Mapping) and not value.get("immediate"):
+        is_redis = "Redis" in str(value.get("huey_class", "Redis"))
+        if is_redis and not {"url", "host", "connection", "connection_pool"} & value.keys():
+            yield name
+
+
+def overlay(module: str) -> Iterator[Problem]:
+    wanted = GIVEN.get(MODULE, module)
+    has_overlay = any(Path(place, f"{OVERLAY}.py").exists() for place in sys.path)
+    if module != wanted and wanted not in sys.modules:
+        yield "overlay", MODULE, f"the entry point loads {module} instead of {wanted}"
+    elif has_overlay and OVERLAY not in sys.modules:
+        yield "overlay", MODULE, f"{MODULE} is {module}, so {OVERLAY}.py is not loaded"
+
+
+def problems(settings: Any) -> Iterator[Problem]:
+    # Not through `settings`, which refuses an empty SECRET_KEY.
+    values = {name: value for name, value in vars(settings._wrapped).items() if name.isupper()}
+    yield from overlay(values.get("SETTINGS_MODULE") or "settings.configure()")
+    if values.get("DEBUG"):
+        yield "debug", "DEBUG", "DEBUG is on, so error pages show source code and settings"
+    yield from databases(values)
+    yield from keys(values)
+    yield from services(values)
+
+
+def load(entry: str) -> Any:
+    """Django's settings, or None if the application does not use Django."""
+    module, _, name = entry.partition(":")
+    try:
+        getattr(importlib.import_module(module), name)
+    except Exception:
+        # With settings, it may only lack a table that the migrations will create.
+        if "django.conf" not in sys.modules or not sys.modules["django.conf"].settings.configured:
+            raise
+    if "django.conf" not in sys.modules:
+        return None
+    settings = sys.modules["django.conf"].settings
+    return settings if settings.configured or (MODULE in os.environ and settings.INSTALLED_APPS) else None
+
+
+def main(entry: str) -> None:
+    # The application's own output must not mix with the result.
+    result = os.fdopen(os.dup(1), "w")
+    os.dup2(2, 1)
+    code = 1
+    try:
+        settings = load(entry)
+        rows = problems(settings) if settings is not None else ()
+        json.dump([dict(zip(("check", "setting", "message"), row, strict=True)) for row in rows], result)
+        result.flush()
+        code = 0
+    except BaseException:
+        traceback.print_exc()
+    sys.stderr.flush()
+    os._exit(code)  # the application may have started threads
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

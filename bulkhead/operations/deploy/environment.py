@@ -1,0 +1,90 @@
+"""The application's settings and secrets as the inventory has them now, for each host."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from bulkhead.config.ansible_values import first_template
+from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.own_settings import Settings, own_settings
+from bulkhead.config.places import ansible_environment, project
+from bulkhead.config.problem import listed
+from bulkhead.errors import SettingsError
+from bulkhead.node.service_environment import fits
+
+ENVIRONMENT, SECRETS = "application_environment", "application_secrets"
+TIMEOUT_SECONDS = 300
+
+
+def of_hosts(inventory: Inventory, hosts: Sequence[Host], *, only_secrets: bool) -> dict[str, Settings]:
+    """Raises SettingsError for a missing secret, or a value that an environment cannot have."""
+    names = (SECRETS,) if only_secrets else (ENVIRONMENT, SECRETS)
+    variables = {host.name: {name: host.variables.get(name) or {} for name in names} for host in hosts}
+    if templates := [name for name in names if any(first_template(own[name]) for own in variables.values())]:
+        for host, values in _evaluated(list(variables), templates).items():
+            variables[host] |= values
+    settings = {}
+    for host, own in variables.items():
+        _require_valid(inventory, host, own)
+        settings[host] = own_settings(inventory.application, own.get(ENVIRONMENT, {}), own[SECRETS])
+    return {host: {"secrets": own["secrets"]} if only_secrets else own for host, own in settings.items()}
+
+
+def _require_valid(inventory: Inventory, host: str, variables: Mapping[str, Any]) -> None:
+    for name, values in variables.items():
+        if not isinstance(values, Mapping):
+            raise SettingsError(
+                f"{name} of {host} must be a mapping of names to values.", mend="Example: {NAME: value}"
+            )
+    secrets = inventory.application.get("secrets") or ()
+    # A rollback keeps the host's value of such a secret.
+    if ENVIRONMENT in variables and (missing := [name for name in secrets if name not in variables[SECRETS]]):
+        is_lab = "lab_state" in inventory.variables
+        raise SettingsError(
+            f"{SECRETS} has no value for {listed(missing)}, which application.secrets lists.",
+            mend=f"Generate one, or add yours to the vault: bulkhead {'lab.up' if is_lab else 'secrets'}",
+        )
+    used = {**variables.get(ENVIRONMENT, {})}
+    used |= {name: value for name, value in variables[SECRETS].items() if name in secrets}
+    if invalid := [str(name) for name, value in used.items() if not fits(str(name), value)]:
+        raise SettingsError(
+            f"The setting {listed(invalid)} of {host} cannot be in the environment of a service.",
+            mend="Write text of at most 128 KiB. Put `true` and `false` in quotes.",
+        )
+
+
+def _evaluated(hosts: Sequence[str], names: Sequence[str]) -> dict[str, dict[str, Any]]:
+    """Lets Ansible evaluate the variables. It contacts no host, and logs nothing."""
+    values = ", ".join(f"'{name}': {name}" for name in names)
+    message = f"<{{{{ [inventory_hostname, {{{values}}}] | to_json | b64encode }}}}>"
+    command = [str(Path(sys.executable).with_name("ansible")), ",".join(hosts), "--module-name=debug"]
+    quiet = {"ANSIBLE_LOG_PATH": os.devnull, "ANSIBLE_LOAD_CALLBACK_PLUGINS": "0", "ANSIBLE_NO_LOG": "0"}
+    try:
+        output = subprocess.run(
+            [*command, f"--args={json.dumps({'msg': message})}"],
+            cwd=project(),
+            env={**ansible_environment(), **quiet, "ANSIBLE_STRATEGY": "linear"},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_SECONDS,
+            check=False,
+        ).stdout
+    except subprocess.TimeoutExpired:
+        output = ""
+    result = dict(json.loads(base64.b64decode(text)) for text in re.findall(r"<(Wy[\w+/=]+)>", output))
+    if missing := [host for host in hosts if host not in result]:
+        # Ansible's own message may quote a secret.
+        raise SettingsError(
+            f"A template in {' or '.join(names)} cannot be evaluated for {listed(missing)}.",
+            mend="See which one: bulkhead check",
+        )
+    return result

@@ -1,0 +1,48 @@
+"""Changes of the application's description that have not reached the hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from bulkhead.config.ansible_values import first_template
+from bulkhead.config.inventory import Host
+from bulkhead.config.own_settings import converged_fields, differing, own_settings
+from bulkhead.config.problem import listed
+from bulkhead.node.service_environment import digests
+from bulkhead.status import operations
+from bulkhead.status.judge import Judge
+
+
+def drift(judge: Judge) -> None:
+    """Adds one finding for fields that need a converge, and one for settings that need a deploy."""
+    fields: dict[str, list[str]] = {}
+    settings: dict[str, list[str]] = {}
+    for node in judge.facts.nodes.values():
+        if node.release and node.release.description:
+            host = judge.inventory.host(node.host)
+            wanted = converged_fields(host.variables.get("application", {}))
+            fields[node.host] = differing(node.release.description, wanted)
+            settings[node.host] = _changed_settings(host, node.release.settings or {})
+    if hosts := [name for name in fields if fields[name]]:
+        names = listed(sorted({f"application.{field}" for name in hosts for field in fields[name]}))
+        judge.wrong(
+            f"a converge is due: {names} changed since the last one of {listed(hosts)}",
+            judge.converge("site"),
+        )
+    elif (hosts := [name for name in settings if settings[name]]) and not operations.open_rollout(judge):
+        names = listed(sorted({setting for name in hosts for setting in settings[name]}))
+        judge.wrong(f"changed settings have not reached {listed(hosts)}: {names}", "bulkhead deploy")
+
+
+def _changed_settings(host: Host, applied: Mapping[str, str]) -> list[str]:
+    """Only Ansible can evaluate templates, which takes too long here. So only their names count."""
+    environment, secrets = (
+        host.variables.get(f"application_{kind}") or {} for kind in ("environment", "secrets")
+    )
+    if not isinstance(environment, Mapping) or not isinstance(secrets, Mapping):
+        return []
+    wanted = digests(own_settings(host.variables.get("application", {}), environment, secrets))
+    templates = {name for name, value in {**environment, **secrets}.items() if first_template(value)}
+    return [
+        name for name in differing(applied, wanted) if name not in templates & applied.keys() & wanted.keys()
+    ]
