@@ -32,7 +32,7 @@ all:
         worker1: {ansible_host: 198.18.0.31}
         worker2: {ansible_host: 198.18.0.32}
       vars:
-        node_memory_megabytes: 2048
+        node_memory_megabytes: 4096
     databases:
       hosts:
         db1: {ansible_host: 198.18.0.41, lab_cloud_image: true}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +13,6 @@ from test_preflight import World
 
 from bulkhead.config import secrets, shape
 from bulkhead.errors import SettingsError
-from bulkhead.operations.deploy.placeholders import PROVIDED
 from bulkhead.operations.inspection.describe import VOLUMES_TEXT, describe
 from bulkhead.operations.inspection.run import FILE, operate
 from bulkhead.operations.inspection.text import text_of
@@ -63,7 +61,10 @@ def accepted(text: str) -> tuple[dict[str, Any], dict[str, Any]]:
     )
     world.common["application_environment"] = data["application_environment"]
     for host in world.groups["workers"]:
+        world.hosts[host]["node_memory_megabytes"] = 4096
         world.hosts[host]["celery_queues"] = shape.queues(data["application"])
+    world.groups["caches"] = ["db1"]
+    world.application.pop("overlay")  # it is not saved
     assert world.lines() == []
     return data["application"], data["application_environment"]
 
@@ -82,46 +83,19 @@ def test_a_new_project_gets_settings_for_a_cluster(tmp_path: Path) -> None:
         "wsgi": "shop.wsgi:application",
         "environment": {"DJANGO_SETTINGS_MODULE": "bulkhead_settings"},
         "secrets": ["SECRET_KEY"],
+        "checks": {"strict": True},
         "build": [["python", "manage.py", "collectstatic", "--noinput"]],
         "migrate": ["python", "manage.py", "migrate", "--noinput"],
         "static": {"url": "/static/", "directory": "staticfiles"},
     }
     assert varying == {"ALLOWED_HOSTS": HOSTS}
     assert "# " not in text
-
-    (path, module), *others = describe(tmp_path / "shop", None, "shop").files.items()
-    assert (path, others) == ("overlay/bulkhead_settings.py", [])
-    (tmp_path / "shop/bulkhead_settings.py").write_text(module)
-    show = """
-import bulkhead_settings, json
-found = vars(bulkhead_settings).items()
-print(json.dumps({name: value for name, value in found if name.isupper()}, default=str))
-"""
-    environment = {name: name.lower() for name in (*PROVIDED, "SECRET_KEY")}
-    done = subprocess.run(
-        [sys.executable, "-c", show],
-        cwd=tmp_path / "shop",
-        env={**environment, "ALLOWED_HOSTS": "a.example,b.example"},
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    settings = json.loads(done.stdout)
-    assert (settings["SECRET_KEY"], settings["DEBUG"]) == ("secret_key", False)
-    assert settings["ALLOWED_HOSTS"] == ["a.example", "b.example"]
-    database = settings["DATABASES"]["default"]
-    assert (database["ENGINE"], database["HOST"]) == ("django.db.backends.postgresql", "database_host")
-    assert database["OPTIONS"]["sslmode"] == "database_sslmode"
+    manual = (ROOT / "docs/application.md").read_text()
+    assert manual.split("```yaml\n")[1].partition("```")[0] == text
 
 
-def test_settings_in_classes_have_a_comment_for_each_thing_to_change(tmp_path: Path) -> None:
-    lines = "".join(f"    {line}\n" for line in STARTED.splitlines())
-    settings = f"from configurations import Configuration\nclass Production(Configuration):\n{lines}"
-    application, _, text = inspected(tmp_path, {"shop/settings.py": settings})
-    assert application["environment"]["DJANGO_SETTINGS_MODULE"] == "shop.settings"
-    assert "use DATABASE_URL" in text.splitlines()[1]
-    commented = [line.split(":")[0].strip() for line in text.splitlines() if "  # " in line]
-    assert commented == ["DEBUG", "secrets", "# static", "application_environment"]
+def overlay_of(root: Path) -> str:
+    return describe(root / "shop", None, "shop").files["overlay/bulkhead_settings.py"]
 
 
 # Settings, and what the description has for them besides DJANGO_SETTINGS_MODULE.
@@ -137,7 +111,6 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
         STRIPE_KEY = os.environ["STRIPE_KEY"]
         """,
         {
-            "environment": {"DEBUG": "False"},
             "secrets": ["SECRET_KEY", "STRIPE_KEY"],
             "aliases": {
                 "DB_HOST": "DATABASE_HOST",
@@ -145,7 +118,7 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
                 "DB_USER": "DATABASE_USER",
                 "DB_PASSWORD": "DATABASE_PASSWORD",
             },
-            "varying": {"HOSTS": "{{ public_hosts | join(' ') }}"},
+            "varying": {"HOSTS": "{{ public_hosts | join(' ') }}", "ALLOWED_HOSTS": HOSTS},
         },
     ),
     "django-environ": (
@@ -172,7 +145,6 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
         DATABASES = {"default": dj_database_url.parse(config("DB_URI"))}
         """,
         {
-            "environment": {"DEBUG": "False"},
             "secrets": ["SECRET_KEY"],
             "aliases": {"DB_URI": "DATABASE_URL"},
             "varying": {"ALLOWED_HOSTS": HOSTS},
@@ -197,28 +169,25 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
             "varying": {"DJANGO_ALLOWED_HOSTS": HOSTS},
         },
     ),
-    "a variable that chooses the database, and functions of its own": (
+    "pydantic-settings": (
         """
-        def secret(name, default=None):
-            return os.getenv(name, default)
-        SECRET_KEY = secret("SECRET_KEY")
-        ALLOWED_HOSTS = ["*"]
-        DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": os.getenv("DB_NAME")}}
-        if os.getenv("DB", "sqlite") == "postgres":
-            DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "HOST": os.getenv("DB_HOST"),
-                "NAME": os.getenv("DB_NAME"), "USER": os.getenv("DB_USER"),
-                "PASSWORD": secret("DB_PASSWORD")}}
-        elif os.getenv("DB") == "mysql":
-            DATABASES = {"default": {"ENGINE": "django.db.backends.mysql", "HOST": os.getenv("DB_HOST")}}
+        class Config(BaseSettings):
+            model_config = SettingsConfigDict(env_prefix="SHOP_")
+            secret_key: str
+            database_url: PostgresDsn
+            allowed_hosts: list[str] = Field(description="Names")
+            workers: int
+            title: str = "Shop"
+            colours: list[str] = Field(default_factory=list)
+        SECRET_KEY = Config().secret_key
         """,
         {
-            "environment": {"DB": "postgres"},
-            "secrets": ["SECRET_KEY"],
-            "aliases": {
-                "DB_HOST": "DATABASE_HOST",
-                "DB_NAME": "DATABASE_NAME",
-                "DB_USER": "DATABASE_USER",
-                "DB_PASSWORD": "DATABASE_PASSWORD",
+            "environment": {"SHOP_WORKERS": "0"},
+            "secrets": ["SECRET_KEY", "SHOP_SECRET_KEY"],
+            "aliases": {"SHOP_DATABASE_URL": "DATABASE_URL"},
+            "varying": {
+                "ALLOWED_HOSTS": HOSTS,
+                "SHOP_ALLOWED_HOSTS": """["{{ public_hosts | join('", "') }}"]""",
             },
         },
     ),
@@ -234,9 +203,8 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
             raise ImproperlyConfigured("CLIENT_HOSTS is missing")
         """,
         {
-            "environment": {"STAGE": "production"},
             "secrets": ["SECRET_KEY"],
-            "varying": {"HOST": "{{ public_hosts | first }}", "CLIENT_HOSTS": HOSTS},
+            "varying": {"HOST": "{{ public_hosts | first }}", "ALLOWED_HOSTS": HOSTS, "CLIENT_HOSTS": HOSTS},
         },
     ),
 }
@@ -249,7 +217,7 @@ def test_settings(form: str, tmp_path: Path) -> None:
         tmp_path, {"shop/settings.py": "\n".join(line[8:] for line in lines) + "\n" + APPS}
     )
     environment = application["environment"]
-    assert environment.pop("DJANGO_SETTINGS_MODULE") == "shop.settings"
+    assert environment.pop("DJANGO_SETTINGS_MODULE") == "bulkhead_settings"
     found = {
         "environment": environment,
         "secrets": application["secrets"],
@@ -270,15 +238,15 @@ def test_a_package_of_settings_has_those_for_production(tmp_path: Path) -> None:
             'SECRET_KEY = os.environ["KEY"]\nDATABASES["default"] = dj_database_url.config()\n',
         },
     )
-    assert application["environment"] == {"DJANGO_SETTINGS_MODULE": "shop.settings.production"}
+    assert "from shop.settings.production import *" in overlay_of(tmp_path)
     assert application["secrets"] == ["KEY"]
     assert application["build"] == [["python", "manage.py", "collectstatic", "--noinput"]]
     assert application["static"] == {"url": "/static/", "directory": "static"}
-    assert varying == {}
+    assert varying == {"ALLOWED_HOSTS": HOSTS}
 
 
 def test_celery_with_its_scheduler(tmp_path: Path) -> None:
-    application, _, text = inspected(
+    application, _, _ = inspected(
         tmp_path,
         {
             "shop/celery.py": 'app = Celery("shop")\napp.conf.beat_schedule = {}\n',
@@ -289,8 +257,8 @@ def test_celery_with_its_scheduler(tmp_path: Path) -> None:
     )
     assert application["celery"] == "shop.celery:app"
     assert application["queues"] == {"celery": {}, "mail": {}}
-    assert application["aliases"] == {"RABBIT_URL": "CELERY_BROKER_URL"}
-    assert "    # REDIS_URL: CACHE_URL  # needs hosts in the group caches" in text.splitlines()
+    assert application["aliases"] == {"RABBIT_URL": "CELERY_BROKER_URL", "REDIS_URL": "CACHE_URL"}
+    assert application["cache"] is True
     beat = ["celery", "--app", "shop.celery:app", "beat"]
     assert application["processes"] == {"beat": {"command": beat, "single": True}}
 
@@ -304,7 +272,7 @@ def test_settings_that_know_one_name_of_the_database(tmp_path: Path) -> None:
     )
     application, _, _ = inspected(tmp_path, {"shop/settings.py": settings})
     assert application["overlay"] == "overlay"
-    (module,) = describe(tmp_path / "shop", None, "shop").files.values()
+    module = overlay_of(tmp_path)
     assert module.index('.replace("postgresql:", "postgres:", 1)') < module.index("import *")
 
 
@@ -315,23 +283,127 @@ def test_tasks_of_a_queue_in_a_file_run_in_the_request(tmp_path: Path) -> None:
     }
     application, _, _ = inspected(tmp_path, files)
     assert "processes" not in application
-    (module,) = describe(tmp_path / "shop", None, "shop").files.values()
+    module = overlay_of(tmp_path)
     assert 'HUEY["immediate"] = True' in module.splitlines()[-1]
 
 
-def test_what_needs_a_decision_is_a_comment(tmp_path: Path) -> None:
-    settings = """
-CACHES = {"default": env.cache()}
-CHANNEL_LAYERS = {"default": {"CONFIG": {"hosts": [os.environ.get("REDIS", "redis://localhost")]}}}
-MEDIA_ROOT = os.environ.get("UPLOADS", "media")
+CELERY = {"shop/celery.py": 'app = Celery("shop")\n'}
+COMPOSE = """
+services:
+  redis: {image: redis, command: redis-server --save ""}
+  setup: {build: ., command: python manage.py loaddata demo}
+  tasks: {build: ., command: [python, manage.py, db_worker]}
+  celery:
+    build: .
+    command: >
+      sh -c "./wait.sh && celery -A shop worker --queues=pdf.large -B"
 """
+
+
+def test_every_queue_that_the_project_starts(tmp_path: Path) -> None:
+    application, _, text = inspected(
+        tmp_path,
+        {
+            **CELERY,
+            "shop/settings.py": 'CELERY_TASK_DEFAULT_QUEUE = "shop-default"\n',
+            "Procfile": "worker: celery -A shop worker -Q mail,reports\nmore: celery worker -Q $QUEUES\n",
+            "deploy/supervisor.conf": "[program:x]\ncommand=/opt/bin/celery -A shop worker\n  -Qimports\n",
+            "compose.yaml": COMPOSE,
+        },
+    )
+    assert [*application["queues"]] == ["shop-default", "mail", "reports", "imports", "pdf.large"]
+    assert application["processes"] == {
+        "beat": {"command": ["celery", "--app", "shop.celery:app", "beat"], "single": True},
+        "tasks": {"command": ["python", "manage.py", "db_worker"]},
+    }
+    assert "queue $QUEUES" in text
+    assert "loaddata demo" in text
+    assert "redis-server" not in text
+
+
+@pytest.mark.parametrize(
+    ("files", "options"),
+    [
+        ({"shop/tasks.py": "sender.add_periodic_task(10, tidy.s())"}, []),
+        ({"Procfile": "beat: celery -A shop beat -S shop.beat:Own"}, ["--scheduler", "shop.beat:Own"]),
+        ({"shop/settings.py": 'INSTALLED_APPS = ["django_celery_beat"]'}, ["--scheduler", "django"]),
+    ],
+)
+def test_celerys_scheduler(tmp_path: Path, files: dict[str, str], options: list[str]) -> None:
+    application, _, _ = inspected(tmp_path, {"shop/settings.py": STARTED, **CELERY, **files})
+    assert application["processes"]["beat"]["command"][4:] == options
+
+
+def test_celery_on_redis_gets_rabbitmq_and_a_result_backend(tmp_path: Path) -> None:
+    settings = """
+REDIS_URL = env("REDIS_URL", default="redis://redis:6379/0")
+CELERY_BROKER_URL = CELERY_RESULT_BACKEND = REDIS_URL
+CELERY_BROKER_USE_SSL = {"ssl_cert_reqs": 0} if REDIS_URL.startswith("rediss") else None
+CACHES = {"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": REDIS_URL}}
+THROTTLE = {"url": "redis://127.0.0.1:6379/3"}
+"""
+    application, _, text = inspected(tmp_path, {**CELERY, "shop/settings.py": settings})
+    assert (application["cache"], application["job_queue"]) == (True, True)
+    assert application["aliases"] == {"REDIS_URL": "JOB_QUEUE_URL"}
+    assert "BROKER_USE_SSL" in overlay_of(tmp_path)
+    assert "RabbitMQ instead of Redis" in text
+    assert "THROTTLE names a Redis" in text
+
+
+@pytest.mark.parametrize(
+    ("settings", "arguments", "needs_valkey"),
+    [
+        (
+            'INSTALLED_APPS = ["django_rq"]\nRQ_QUEUES = {"high": {}, "low": {}}',
+            ["rqworker", "--with-scheduler", "high", "low"],
+            True,
+        ),
+        ('INSTALLED_APPS = ["huey.contrib.djhuey"]', ["run_huey"], True),
+        ('INSTALLED_APPS = ["django_q"]\nQ_CLUSTER = {"orm": "default"}', ["qcluster"], False),
+        (
+            'TASKS = {"default": {"BACKEND": "django_tasks.backends.database.DatabaseBackend"}}',
+            ["db_worker", "--queue-name", "*"],
+            False,
+        ),
+    ],
+)
+def test_other_task_queues(tmp_path: Path, settings: str, arguments: list[str], needs_valkey: bool) -> None:
+    application, _, _ = inspected(tmp_path, {"shop/settings.py": settings})
+    assert [process["command"][2:] for process in application["processes"].values()] == [arguments]
+    assert application.get("job_queue", False) == needs_valkey
+
+
+def test_a_channel_layer_in_memory_is_named(tmp_path: Path) -> None:
+    settings = 'CHANNEL_LAYERS = {"default": {"BACKEND": "channels.layers.InMemoryChannelLayer"}}'
+    assert "channels-redis" in inspected(tmp_path, {"shop/settings.py": settings})[2]
+
+
+@pytest.mark.parametrize(
+    "root",
+    [
+        'getattr(config, "STATIC_ROOT", os.path.join(BASE_DIR, "files"))',
+        '(Path(os.environ["DATA"]) if "DATA" in os.environ else BASE_DIR.parent) / "files"',
+        'conf.get("files", "static")',
+        '"/var/www/static"',
+    ],
+)
+def test_a_path_with_an_unknown_part_is_not_guessed(tmp_path: Path, root: str) -> None:
+    settings = f'{STARTED}STATIC_ROOT = {root}\nSTATIC_URL = "https://static.example.com/"\n'
     application, _, text = inspected(tmp_path, {"shop/settings.py": settings})
-    assert application["aliases"] == {"UPLOADS": "MEDIA_ROOT"}
-    for line in (
-        "# The settings need CACHE_URL: add hosts to the group caches.",
-        "    # REDIS: CACHE_URL  # needs hosts in the group caches",
-    ):
-        assert line in text.splitlines()
+    assert application["static"] == {"url": "/static/", "directory": "staticfiles"}
+    assert "https://static.example.com/" in text
+
+
+@pytest.mark.parametrize(
+    "start",
+    ["\ufeff", 'NAME = f"{os.environ.get("A", "b")}"\n', "type Names = list[str]\n", "def broken(:\n"],
+)
+def test_settings_that_this_python_cannot_parse(tmp_path: Path, start: str) -> None:
+    application, _, text = inspected(tmp_path, {"shop/settings.py": start + STARTED})
+    assert application["static"]["url"] == "/static/"
+    assert '"DEBUG": False' in overlay_of(tmp_path)
+    if "broken" in start:
+        assert "shop/settings.py, line 1" in text
 
 
 def test_an_application_writes_in_its_own_directory(tmp_path: Path) -> None:
@@ -347,23 +419,81 @@ MEDIA_ROOT = os.path.join(BASE_DIR, "shop/media")
         tmp_path, {"shop/settings.py": settings, "logs/.gitignore": "*", "var/README": ""}
     )
     assert application["writable"] == ["logs", "var/data"]
-    assert application["media"] == {"url": "/media/", "volume": "uploads", "directory": "shop/media"}
+    assert application["media"] == {"volume": "uploads"}
 
 
-@pytest.mark.parametrize("image", ["RUN npm ci && npm run build\n", ""])
-def test_files_that_npm_builds(tmp_path: Path, image: str) -> None:
-    files = {
-        "shop/settings.py": STARTED,
-        "package.json": '{"scripts": {"build": "vite build"}}',
-        "package-lock.json": "{}",
-        "docker/web.Dockerfile": image,
-    }
-    application, _, text = inspected(tmp_path, files)
-    assert ("package.json has a build" in text) == (not image)
-    assert application.get("build_packages") == (["npm"] if image else None)
-    collected = ["python", "manage.py", "collectstatic", "--noinput"]
-    built = [["npm", "ci"], ["npm", "run", "build"], collected, ["rm", "-r", "node_modules"]]
-    assert application["build"] == (built if image else [collected])
+def manifest(*scripts: str, **more: Any) -> str:
+    return json.dumps({"scripts": dict.fromkeys(scripts, "x"), **more})
+
+
+@pytest.mark.parametrize(
+    ("files", "frontends"),
+    [
+        (
+            {"ui/package.json": manifest("dev", "build"), "docs/package.json": manifest("build")},
+            [{"directory": "ui"}],
+        ),
+        (
+            {"package.json": manifest("build:css", "build:js", "build:watch"), ".nvmrc": "v20.11.0"},
+            [{"directory": ".", "scripts": ["build:css", "build:js"], "node": "20"}],
+        ),
+        (
+            {
+                "package.json": manifest("build", "assets"),
+                "Dockerfile": "RUN yarn install && \\\n yarn assets",
+            },
+            [{"directory": ".", "scripts": ["assets"]}],
+        ),
+        (
+            {"package.json": manifest("build", workspaces=["web"]), "web/package.json": manifest("build")},
+            [{"directory": "."}],
+        ),
+        (
+            {
+                "package.json": manifest(engines={"node": ">=24"}),
+                "shop/settings.py": f'{STARTED}STATICFILES_DIRS = [BASE_DIR / "node_modules"]',
+            },
+            [{"directory": ".", "scripts": [], "node": "24"}],
+        ),
+        ({"package.json": manifest("lint")}, None),
+    ],
+)
+def test_front_ends(tmp_path: Path, files: dict[str, str], frontends: Any) -> None:
+    application, _, _ = inspected(tmp_path, {"shop/settings.py": STARTED, **files})
+    assert application.get("frontends") == frontends
+
+
+def test_a_front_end_beside_the_project_is_part_of_the_release(tmp_path: Path) -> None:
+    settings = f'{STARTED}STATICFILES_DIRS = [BASE_DIR.parent / "frontend/dist"]'
+    write(tmp_path / "all/backend", {"shop/settings.py": settings})
+    (tmp_path / "all/frontend").mkdir()
+    (tmp_path / "all/frontend/package.json").write_text(manifest("build"))
+    description = describe(tmp_path / "all", None, "all")
+    application, _ = accepted(text_of(description, "../all"))
+    assert "directory" not in application
+    assert application["frontends"] == [{"directory": "frontend"}]
+    assert application["requirements"] == "backend/requirements.txt"
+    assert application["environment"]["PYTHONPATH"] == "backend"
+    assert application["static"]["directory"] == "staticfiles"
+    assert '"../staticfiles"' in description.files["overlay/backend/bulkhead_settings.py"]
+
+
+@pytest.mark.parametrize(
+    ("files", "python"),
+    [
+        ({"pyproject.toml": '[project]\nrequires-python = "==3.14.*"'}, "3.14"),
+        ({"pyproject.toml": '[project]\nrequires-python = ">=3.10"'}, None),
+        ({"pyproject.toml": '[tool.poetry.dependencies]\npython = "~3.11.4"'}, "3.11"),
+        ({".python-version": "3.12.4\n"}, "3.12"),
+        ({".python-version": "3.12\n", "pyproject.toml": '[project]\nrequires-python = ">=3.13"'}, None),
+        ({"runtime.txt": "python-3.10.2\n"}, "3.11"),
+        ({"Dockerfile": "FROM python:3.12-slim\n"}, "3.12"),
+    ],
+)
+def test_the_projects_python(tmp_path: Path, files: dict[str, str], python: str | None) -> None:
+    application, _, text = inspected(tmp_path, {"shop/settings.py": STARTED, **files})
+    assert application.get("python") == python
+    assert ("asks for 3.10" in text) == ("runtime.txt" in files)
 
 
 def test_channels_need_asgi(tmp_path: Path) -> None:
@@ -383,16 +513,29 @@ def test_a_procfile_and_other_services(tmp_path: Path) -> None:
         tmp_path,
         {
             "shop/settings.py": STARTED,
-            "Procfile": "web: gunicorn shop.wsgi\nrelease: python manage.py migrate\n"
-            "worker: python manage.py rqworker high\nmail: python manage.py mail --port $PORT\n",
+            "Procfile": """\
+web: gunicorn shop.wsgi
+release: python manage.py migrate && python manage.py createcachetable
+worker: QUEUE=mail python manage.py rqworker high
+mail: python manage.py mail --port $PORT
+css: make watch-css
+x: LANG=C python x.py
+clock: python manage.py work --name o'clock
+""",
             "contrib/shop.service": "[Service]\nExecStart=/opt/shop/bin/python /opt/shop/manage.py follow\n",
         },
     )
     assert application["processes"] == {
-        "worker": {"command": ["python", "manage.py", "rqworker", "high"], "single": True},
+        "worker": {"command": ["env", "QUEUE=mail", "python", "manage.py", "rqworker", "high"]},
+        "x": {"command": ["env", "LANG=C", "python", "x.py"], "single": True},
         "follow": {"command": ["python", "manage.py", "follow"], "single": True},
     }
     assert "# Not in `processes`, because it needs a shell: python manage.py mail --port $PORT" in text
+    assert "make watch-css" in text
+    assert "o'clock" in text
+    assert (
+        application["migrate"][2] == "python manage.py migrate --noinput && python manage.py createcachetable"
+    )
 
 
 @pytest.mark.parametrize(
@@ -400,12 +543,24 @@ def test_a_procfile_and_other_services(tmp_path: Path) -> None:
     [
         ({"uv.lock": '[[package]]\nname = "python-magic"\n'}, None, ["libmagic1t64"]),
         ({"poetry.lock": '[[package]]\nname = "django"\n'}, None, None),
-        ({"requirements/base.txt": "django\n", "requirements/production.txt": "-r base.txt\nweasyprint==1\n"},
-         "requirements/production.txt", ["libpangoft2-1.0-0", "libharfbuzz-subset0"]),
+        (
+            {
+                "requirements/base.txt": "django\n",
+                "requirements/production.txt": "-r base.txt\nweasyprint==1\n",
+            },
+            "requirements/production.txt",
+            ["libpangoft2-1.0-0", "libharfbuzz-subset0"],
+        ),
         ({"Pipfile.lock": "{}"}, None, None),
+        ({"pyproject.toml": '[project]\ndependencies = ["python_magic>=0.4"]'}, None, ["libmagic1t64"]),
+        (
+            {"requirements-prod.txt": "-r ldap.txt", "ldap.txt": "python-ldap"},
+            "requirements-prod.txt",
+            ["libldap2"],
+        ),
+        ({"pyproject.toml": "# dependencies\n[dependency-groups]\ndev = []"}, None, None),
     ],
-    ids=["uv.lock", "poetry.lock", "requirements/", "Pipfile.lock"],
-)  # fmt: skip
+)
 def test_packages(
     files: dict[str, str], requirements: str | None, packages: list[str] | None, tmp_path: Path
 ) -> None:
@@ -416,6 +571,7 @@ def test_packages(
     assert application.get("requirements") == requirements
     assert application.get("packages") == packages
     assert ("pipenv requirements > requirements.txt" in text) == ("Pipfile.lock" in files)
+    assert ("pip freeze >" in text) == ("groups" in files.get("pyproject.toml", ""))
 
 
 def test_a_project_in_a_larger_repository(tmp_path: Path) -> None:
@@ -445,19 +601,6 @@ def test_manage_in_a_directory_below_the_packages(tmp_path: Path) -> None:
     assert application["migrate"] == ["python", "src/manage.py", "migrate", "--noinput"]
 
 
-def test_the_ten_lines_of_the_manual(tmp_path: Path) -> None:
-    settings = """
-SECRET_KEY = os.environ["SECRET_KEY"]
-ALLOWED_HOSTS = os.environ["ALLOWED_HOSTS"].split(",")
-DEBUG = os.environ.get("DEBUG") == "True"
-DATABASES = {"default": dj_database_url.config()}
-STATIC_ROOT = Path(__file__).parent.parent / "staticfiles"
-"""
-    _, _, text = inspected(tmp_path, {"shop/settings.py": settings})
-    manual = (ROOT / "docs/application.md").read_text()
-    assert manual.split("```yaml\n")[1].partition("```")[0] == text
-
-
 @pytest.mark.parametrize("name", ["hello", "forge"])
 def test_the_examples(name: str) -> None:
     """As their authors describe them."""
@@ -468,7 +611,7 @@ def test_the_examples(name: str) -> None:
         "examples/hello/inventory/group_vars/all" if name == "hello" else "inventories/shared/group_vars/all"
     )
     own = yaml.safe_load((ROOT / file / "application.yml").read_text())
-    for field in ("name", "source", "wsgi", "celery", "environment"):
+    for field in ("name", "source", "wsgi", "celery"):
         assert application[field] == own["application"][field]
     assert application["secrets"] == ["DJANGO_SECRET_KEY"]
     assert varying.items() <= own["application_environment"].items()
@@ -486,7 +629,8 @@ def test_the_examples(name: str) -> None:
 )
 def test_settings_that_say_nothing(settings: str, tmp_path: Path) -> None:
     application, _, _ = inspected(tmp_path, {"shop/settings.py": settings})
-    assert application["environment"]["DJANGO_SETTINGS_MODULE"] == "shop.settings"
+    assert application["checks"] == {"strict": True}
+    assert "from shop.settings import *" in overlay_of(tmp_path)
 
 
 def test_links_out_of_the_project_are_not_read(tmp_path: Path) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 UNKNOWN = object()  # a value that only the running project knows
@@ -14,6 +14,7 @@ _NAME = re.compile(r"[A-Z][A-Z0-9_]*")
 _READER = re.compile(r"(?:.*[._])?(?:env|environ|getenv)(?:\.\w+)?|(?:decouple\.)?config")
 # These give None or a default of their own if there is no variable.
 _LENIENT = re.compile(r".*(?:getenv|\.(?:get|optional|pop|setdefault))|dj_database_url\.config")
+_TYPES = {"bool", "int", "float", "str", "list", "tuple", "dict"}
 # Readers that have a usual variable.
 _USUAL = {
     **dict.fromkeys(("env.db", "env.db_url", "env.dj_db_url", "dj_database_url.config"), "DATABASE_URL"),
@@ -43,6 +44,7 @@ class Reader:
     def __init__(self) -> None:
         self.helpers: dict[str, bool] = {}  # its own functions, and whether they insist on a variable
         self.objects: set[str] = set()  # `config` of `config = Config(os.environ)`
+        self.prefixes: dict[str, str] = {}  # of these objects' variables
         self.defaults: dict[str, Any] = {}  # those of `environ.Env(DEBUG=(bool, False))`
 
     def learn_function(self, node: ast.FunctionDef) -> None:
@@ -57,6 +59,8 @@ class Reader:
             self.objects.add(name)
             for each in value.keywords:
                 match each.value:
+                    case ast.Constant(str(prefix)) if each.arg == "prefix":
+                        self.prefixes[name] = prefix
                     case ast.Tuple(elts=[_, default]) if each.arg:
                         self.defaults[each.arg] = constant(default)
 
@@ -89,14 +93,39 @@ class Reader:
         name = name if isinstance(name, str) else _USUAL.get(function)
         if name is None or not _NAME.fullmatch(name):
             return None
-        # `env("X", bool)` gives a type, and a choice of values is no default either.
-        others = ast.Name | ast.Attribute | ast.Set | ast.Dict
-        given = [each for each in arguments[1:] if not isinstance(each, others)][:1]
-        given = [named["default"]] if "default" in named else given
-        if not given and name in self.defaults:
-            return Variable(name, self.defaults[name], False, kind)
+        given = [named["default"]] if "default" in named else [*filter(_is_default, arguments[1:])][:1]
+        schema, name = (
+            self.defaults.get(name, UNKNOWN),
+            self.prefixes.get(function.partition(".")[0], "") + name,
+        )
+        if not given and schema is not UNKNOWN:
+            return Variable(name, schema, False, kind)
         insists = self.helpers.get(kind, not _LENIENT.fullmatch(function))
         return Variable(name, constant(given[0]) if given else None, insists and not given, kind)
+
+
+def _is_default(argument: ast.expr) -> bool:
+    """`env("X", bool)` and `env("X", [int])` give a type, and a choice of values is no default either."""
+    names = {node.id for node in ast.walk(argument) if isinstance(node, ast.Name)}
+    is_type = names and names <= _TYPES and not isinstance(argument, ast.Call)
+    return not is_type and not isinstance(argument, ast.Set)
+
+
+def required_fields(node: ast.ClassDef) -> Iterator[ast.expr]:
+    """For a class of pydantic-settings: calls of `env` that read the fields without a default."""
+    if not any(ast.unparse(base).endswith("BaseSettings") for base in node.bases):
+        return
+    prefix = re.search(r"env_prefix'?\s*[=:]\s*'(\w*)'", ast.unparse(node))
+    for field in node.body:
+        if isinstance(field, ast.AnnAssign) and isinstance(field.target, ast.Name):
+            value = ast.unparse(field.value) if field.value else "Field()"
+            if re.fullmatch(r"(\w+\.)?Field\((\.\.\.,? ?)?((?!default)\w+=(?!.*default).*)?\)", value):
+                alias = re.search(r"(?:alias|env)='(\w+)'", value)
+                name = alias[1] if alias else (prefix[1] if prefix else "") + field.target.id
+                annotation = ast.unparse(field.annotation).lower()
+                kind = "json" if annotation.startswith(("list", "dict", "set", "tuple")) else annotation
+                reader = ast.Attribute(ast.Name("env"), kind if kind in {"json", *_TYPES} else "str")
+                yield ast.Call(reader, [ast.Constant(name.upper())], [])
 
 
 def _is_environ(node: ast.expr) -> bool:

@@ -25,12 +25,13 @@ _START_FILES = ("Procfile", "Dockerfile*", "*.sh", "*.ini", "*.yml", "*.yaml", "
 class Layout:
     tree: Tree
     home: PurePosixPath  # of manage.py
-    base: PurePosixPath  # of the file with the packages; commands run here
+    packages: PurePosixPath  # of the file that lists them
+    base: PurePosixPath  # has everything that a release needs; commands run here
 
     @property
     def bases(self) -> tuple[PurePosixPath, ...]:
         """Directories from which modules are imported."""
-        return tuple(dict.fromkeys((self.home, self.base)))
+        return tuple(dict.fromkeys((self.home, self.packages, self.base)))
 
     @property
     def manage(self) -> list[str]:
@@ -81,8 +82,8 @@ def find(tree: Tree, directory: str | None) -> Layout:
     home = found[0].parent
     for place in (home, *home.parents):
         if any(place / name in tree.files for name in (*LOCKED, "Pipfile.lock")) or lists(tree, place):
-            return Layout(tree, home, place)
-    return Layout(tree, home, home)
+            return Layout(tree, home, place, place)
+    return Layout(tree, home, home, home)
 
 
 def lists(tree: Tree, base: PurePosixPath) -> list[str]:

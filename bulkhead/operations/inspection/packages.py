@@ -1,9 +1,14 @@
-"""The application's packages: the file that lists them, and what some of them need from Debian."""
+"""The application's packages: the file that lists them, their Python, and what they need from Debian."""
 
 from __future__ import annotations
 
 import re
+from pathlib import PurePosixPath
 
+from bulkhead.errors import SettingsError
+from bulkhead.operations.deploy import requirements
+from bulkhead.operations.deploy.poetry import allows
+from bulkhead.operations.deploy.source import Source
 from bulkhead.operations.inspection.description import Description, Line
 from bulkhead.operations.inspection.layout import LOCKED, PRODUCTION, Layout, lists
 
@@ -11,37 +16,88 @@ from bulkhead.operations.inspection.layout import LOCKED, PRODUCTION, Layout, li
 NEEDED: dict[str, tuple[str, str]] = {
     "pygraphviz": ("graphviz", "libgraphviz-dev"),
     "python-ldap": ("libldap2", "libldap-dev libsasl2-dev"),
+    "django-auth-ldap": ("libldap2", "libldap-dev libsasl2-dev"),
     "python-magic": ("libmagic1t64", ""),
+    "mysqlclient": ("", "default-libmysqlclient-dev pkg-config"),
     "weasyprint": ("libpangoft2-1.0-0 libharfbuzz-subset0", ""),
 }
+PYTHONS = ("3.13", "3.14", "3.12", "3.11")  # Debian's first
 
 
-def decide(layout: Layout, found: Description) -> None:
-    texts = _listed(layout, found)
-    names = re.findall(r"^(?:name = \")?([a-z0-9-]+)", texts.lower().replace("_", "-"), re.MULTILINE)
-    needed = [NEEDED[name] for name in sorted({*names} & NEEDED.keys())]
-    hosts = [package for each in needed for package in each[0].split()]
-    builder = [package for each in needed for package in each[1].split()]
+def decide(layout: Layout, description: Description) -> set[str]:
+    """Returns the names of the packages."""
+    python = _python(layout, description)
+    text = _listed(layout, python, description).lower().replace("_", "-")
+    names = set(re.findall(r"""(?:^|["'])([a-z0-9][a-z0-9.-]*)""", text, re.MULTILINE))
+    needed = [NEEDED[name] for name in sorted(names & NEEDED.keys())]
+    hosts = [package for entry in needed for package in entry[0].split()]
+    builder = [package for entry in needed for package in entry[1].split()]
     if layout.is_untranslated:
         builder.append("gettext")
-    found.application |= {"packages": Line(hosts)} if hosts else {}
-    found.application |= {"build_packages": Line(builder)} if builder else {}
+    for field, packages in (("packages", hosts), ("build_packages", builder)):
+        description.application |= {field: Line([*dict.fromkeys(packages)])} if packages else {}
+    return names
 
 
-def _listed(layout: Layout, found: Description) -> str:
-    """The text that lists the packages. Adds `requirements` if a build does not find it."""
-    tree, base = layout.tree, layout.base
-    for name in LOCKED:
-        text = tree.text(base / name)
-        if text and (name != "pyproject.toml" or "dependencies" in text):
-            return text
-    files = lists(tree, base)
-    if not files:
-        how = "pipenv requirements" if base / "Pipfile.lock" in tree.files else "pip freeze"
-        note = f"no file lists the packages: {how} > requirements.txt"
-        found.application["requirements"] = Line("requirements.txt", note, is_open=True)
-        return ""
-    usual = [f"{name}.txt" for name in (*PRODUCTION, "base", "requirements") if f"{name}.txt" in files]
-    note = "" if usual else "a guess"
-    found.application["requirements"] = Line(f"requirements/{[*usual, *files][0]}", note)
-    return "\n".join(tree.text(base / "requirements" / name) for name in files)
+def _listed(layout: Layout, python: str, description: Description) -> str:
+    """The packages as a deploy reads them. Adds `requirements` if a deploy would not find the file."""
+    tree, place = layout.tree, layout.packages
+    files = [name for name in LOCKED if place / name in tree.files]
+    usual = [f"requirements{part}{name}.txt" for name in PRODUCTION for part in "/-_."]
+    usual = [name for name in usual if place / name in tree.files]
+    if usual and not {"uv.lock", "poetry.lock"}.intersection(files):
+        files = usual
+    others = sorted(lists(tree, place), key=lambda name: name not in ("base.txt", "requirements.txt"))
+    for file in [*files, *(f"requirements/{name}" for name in others)]:
+        given = str((place / file).relative_to(layout.base))
+        try:
+            read = requirements.read(Source(tree.root, str(layout.base), "", tree.root.name), given)
+            text = read.lock(f"{python}.0") if read.lock else read.wanted
+        except SettingsError as error:
+            if "(application.requirements)" in error.message:
+                continue  # a pyproject.toml without packages
+            description.remark(f"{error.message} {error.mend}".replace(f"{tree.root}/", ""))
+            text = tree.text(place / file)
+        else:
+            paths = [*read.files, *(f"{directory}/pyproject.toml" for directory in read.directories)]
+            text += "\n".join(tree.text(PurePosixPath(path)) for path in paths)
+        if given not in LOCKED:
+            is_guess = file not in files and not re.search("/(base|requirements).txt", file)
+            description.application["requirements"] = Line(given, "a guess" if is_guess else "")
+        return text
+    how = "pipenv requirements" if place / "Pipfile.lock" in tree.files else "pip freeze"
+    note = f"no file lists the packages: {how} > requirements.txt"
+    description.application["requirements"] = Line("requirements.txt", note, is_open=True)
+    return ""
+
+
+def _python(layout: Layout, description: Description) -> str:
+    """The version that the project pins, or else one that it allows."""
+    tree = layout.tree
+    places = (layout.packages, *layout.packages.parents)
+    project = tree.text(layout.packages / "pyproject.toml")
+    limits = re.search(r"""^(?:requires-)?python\s*=\s*["']([^"']+)""", project, re.MULTILINE)
+    allowed = [
+        version
+        for version in PYTHONS
+        if not limits or any(allows(limits[1], f"{version}.{patch}") for patch in range(30))
+    ]
+    texts = [tree.text(place / name) for place in places for name in (".python-version", "runtime.txt")]
+    texts += re.findall(r"""python_(?:full_)?version = ["'](.+)""", tree.text(layout.packages / "Pipfile"))
+    texts += re.findall(r"FROM (?:\S+ )?(?:\S+/)?python:(\S+)", "\n".join(layout.images()))
+    pinned = [pin[0] for text in texts if (pin := re.search(r"\b3\.\d+", re.sub("#.*", "", text)))]
+    wanted = next(iter(pinned), "")
+    note = ""
+    if wanted in allowed:
+        version = wanted
+    elif allowed and (not wanted or wanted in PYTHONS):
+        version = allowed[0]
+    else:
+        is_newer = bool(re.search(r"3\.1[5-9]", wanted or (limits[1] if limits else "")))
+        version = (max if is_newer else min)(allowed or PYTHONS)
+        note = (
+            f"the project asks for {wanted or (limits and limits[1])}; this is the nearest that is supported"
+        )
+    if version != PYTHONS[0] or note:
+        description.application["python"] = Line(version, note)
+    return version

@@ -10,6 +10,8 @@ from posixpath import normpath
 from bulkhead.operations.inspection.settings import Part, Settings, Statement, in_production
 
 _ROOT = PurePosixPath("/source")
+_FUNCTIONS = {"Path", "PurePath", "str", "fspath", "join", "dirname", "abspath", "realpath", "normpath"}
+_METHODS = {"resolve", "absolute", "joinpath", "as_posix", "path", "child"}
 
 
 def directory(settings: Settings, name: str) -> PurePosixPath | None:
@@ -48,9 +50,12 @@ def _inside(settings: Settings, path: PurePosixPath | None) -> PurePosixPath | N
 
 def _path(settings: Settings, node: ast.AST | None, at: Statement, depth: int) -> PurePosixPath | None:
     def joined(nodes: Iterable[ast.AST | None]) -> PurePosixPath | None:
-        """Parts that are no paths do not count, such as the module in `os.path.join(...)`."""
-        found = [path for node in nodes if (path := _path(settings, node, at, depth + 1))]
-        return found[0].joinpath(*(str(each).lstrip("/") for each in found[1:])) if found else None
+        """One unknown part makes the whole path unknown."""
+        parts = [_path(settings, node, at, depth + 1) for node in nodes]
+        known = [part for part in parts if part is not None]
+        if not known or len(known) < len(parts):
+            return None
+        return known[0].joinpath(*(str(part).lstrip("/") for part in known[1:]))
 
     if depth > 30:
         return None
@@ -77,12 +82,15 @@ def _path(settings: Settings, node: ast.AST | None, at: Statement, depth: int) -
             )
         case ast.Call(func=function, args=arguments):
             if settings.read(Part(node, at)):
-                return joined(
-                    [*arguments[1:], *(each.value for each in node.keywords if each.arg == "default")]
-                )
-            owner = function.value if isinstance(function, ast.Attribute) else function
-            path = joined([owner, *arguments])
-            return _up(path, 1) if ast.unparse(function).endswith("dirname") else path
+                defaults = [keyword.value for keyword in node.keywords if keyword.arg == "default"]
+                return joined([*arguments[1:], *defaults][:1])
+            name = ast.unparse(function).rpartition(".")[2]
+            if isinstance(function, ast.Attribute) and name in _METHODS:
+                return joined([function.value, *arguments])
+            if name in _FUNCTIONS:
+                return _up(joined(arguments), name == "dirname")
+            if isinstance(function, ast.Name) and settings.current(name, at):  # environ.Path
+                return joined([function, *arguments])
     return None
 
 

@@ -5,111 +5,175 @@ from __future__ import annotations
 import ast
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
+from bulkhead.operations.inspection.commands import Command
 from bulkhead.operations.inspection.description import Description, Line
-from bulkhead.operations.inspection.layout import ASIDE, HERE, Layout
+from bulkhead.operations.inspection.environment import constant
+from bulkhead.operations.inspection.layout import ASIDE, Layout
 from bulkhead.operations.inspection.settings import Settings
 
 _NAME = re.compile(r"[a-z][a-z0-9_]{0,30}")
-# In configuration of supervisor, uWSGI and systemd.
-_SERVICE = re.compile(
-    r"^\s*(?:command|ExecStart|(?:smart-)?attach-daemon\d?)\s*=\s*(.*\bmanage\.py\s+([\w-]+).*)$",
-    re.MULTILINE,
-)
+_QUEUE = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 # These have other places in the description.
-_ELSEWHERE = re.compile(
-    r"\b(gunicorn|uwsgi|uvicorn|daphne|hypercorn|waitress|celery|runserver|migrate|collectstatic)\b"
-)
-_SHELL = re.compile(r"[$&|;<>`*?(){}%]")
+_SERVERS = re.compile(r"\b(gunicorn|uwsgi|uvicorn|daphne|hypercorn|granian|waitress|runserver\w*)\b")
+_IN_BUILD = {"collectstatic", "compilemessages", "compress", "compilescss"}
+_DEVELOPMENT = re.compile(r"\b(watch\w*|tailwind|livereload|makemigrations|test|shell\w*)\b")
+_LONG_RUNNING = re.compile(r"work|consum|cluster|huey|schedul|beat|listen|daemon|dramatiq|process_|^run")
+# Several of these can share a queue. Of any other command, one runs in the cluster.
+_WORKERS = {"rqworker", "rqworker-pool", "db_worker", "rundramatiq", "runworker", "procrastinate"}
 
 # Hosts that run tasks cannot read a file of the host that made them.
-_IN_REQUEST = 'HUEY["immediate"] = True  # its queue is a file of one host, so tasks run in the request'
+_IN_REQUEST = 'HUEY["immediate"] = True  # its queue is a file of one host, so tasks run in the request\n'
 
 
-def decide(settings: Settings, found: Description) -> None:
-    running: dict[str, Any] = {}
-    if application := next(_applications(settings.layout), None):
-        found.application["celery"] = Line(application)
-        found.application["queues"] = Line({name: {} for name in _queues(settings)})
-        if beat := _beat(settings, application):
+def decide(settings: Settings, commands: Sequence[Command], description: Description) -> None:
+    layout = settings.layout
+    running: dict[str, dict[str, Any]] = {}
+    celery = [command for command in commands if command.is_celery]
+    if application := next(_applications(layout), None):
+        description.application["celery"] = Line(application)
+        description.application["queues"] = Line(
+            {name: {} for name in _queues(settings, celery, description)}
+        )
+        if beat := _beat(settings, application, celery):
             running["beat"] = {"command": beat, "single": True}
-    note = ""
-    in_request = _has_local_queue(settings) and found.state(_IN_REQUEST)
-    for name, line in _commands(settings.layout):
-        if in_request and "run_huey" in line:
-            continue
-        if _SHELL.search(line):
-            found.remark(f"Not in `processes`, because it needs a shell: {line[:100]}")
-            continue
-        words = shlex.split(line, comments=True)
-        at = next((index for index, word in enumerate(words) if word.endswith("manage.py")), None)
-        if at is not None:
-            words = [*settings.layout.manage, *words[at + 1 :]]
-        if words and words not in [each["command"] for each in running.values()]:
-            running[name] = {"command": words, "single": True}
-            note = "with `single`, one runs in the whole cluster"
+    elif celery:
+        description.remark(
+            f"No Celery application was found. Set `celery` and `queues` for: {celery[0].text}"
+        )
+    in_request = any(re.search(r"(Sqlite|File)Huey$", text) for text in settings.texts("HUEY"))
+    if in_request:
+        description.statements.append(_IN_REQUEST)
+    for name, words in _processes(settings, commands, description):
+        is_known = any(words == process["command"] for process in running.values())
+        if not is_known and not (in_request and "run_huey" in words):
+            while name in running:
+                name = f"{name[:29]}_{len(running)}"
+            running[name] = {"command": words} | ({} if _WORKERS.intersection(words) else {"single": True})
     if running:
-        found.application["processes"] = Line(running, note)
+        description.application["processes"] = Line(running, "with `single`, one runs in the whole cluster")
+    description.application["migrate"] = Line(_migrate(settings, commands, description))
 
 
-def _has_local_queue(settings: Settings) -> bool:
-    """Whether Huey keeps its tasks in a file."""
-    return any(re.search(r"(Sqlite|File)Huey$", text) for text in settings.texts("HUEY"))
+def _processes(
+    settings: Settings, commands: Sequence[Command], description: Description
+) -> Iterator[tuple[str, list[str]]]:
+    started = set()
+    for command in commands:
+        arguments = command.management
+        task = next(iter(arguments), "")
+        is_elsewhere = command.is_celery or _SERVERS.search(command.text) or task in {"migrate", *_IN_BUILD}
+        if is_elsewhere or (command.file, command.name) == ("Procfile", "release"):
+            continue
+        is_python = bool(command.words) and re.fullmatch(
+            r"python[\d.]*|rq|dramatiq|huey\S*", command.words[0]
+        )
+        if command.file != "Procfile" and not arguments and not (is_python and command.file == "compose"):
+            continue  # another program, such as a database server
+        is_once = command.file == "compose" and not _LONG_RUNNING.search(f"{task} {command.name}")
+        if command.needs_shell:
+            description.remark(f"Not in `processes`, because it needs a shell: {command.text[:200]}")
+        elif is_once or _DEVELOPMENT.search(" ".join(command.words)) or not (arguments or is_python):
+            description.remark(f"Add it to `processes` if production needs it: {command.text[:200]}")
+        elif command.name != "web":
+            words = [*settings.layout.manage, *arguments] if arguments else command.words
+            started.add(task)
+            variables = [each for each in command.variables if not each.startswith("DJANGO_SETTINGS_MODULE=")]
+            words = [word for word in words if not word.startswith("--settings=")]
+            yield _identifier(command.name or task), ["env", *variables, *words] if variables else words
+    for arguments in _implied(settings):
+        if not any(task.startswith(arguments[0]) for task in started):
+            yield _identifier(arguments[0]), [*settings.layout.manage, *arguments]
+
+
+def _implied(settings: Settings) -> Iterator[list[str]]:
+    """The workers of the task queues in the settings."""
+    apps, tasks = settings.texts("INSTALLED_APPS"), " ".join(settings.texts("TASKS"))
+    if "django_rq" in apps:
+        tables = [one.value for one in settings.current("RQ_QUEUES") if isinstance(one.value, ast.Dict)]
+        queues = [name for table in tables for name in map(constant, table.keys) if isinstance(name, str)]
+        job_class = re.search(r"(\S+)\.RQBackend", tasks)
+        options = ["--job-class", f"{job_class[1]}.Job"] if job_class else []
+        yield ["rqworker", "--with-scheduler", *options, *dict.fromkeys(queues)]
+    if re.search(r"Database(Task)?Backend", tasks):
+        yield ["db_worker", "--queue-name", "*"]
+    for app, task in (
+        ("huey.contrib.djhuey", "run_huey"),
+        ("django_q", "qcluster"),
+        ("django_dramatiq", "rundramatiq"),
+        ("background_task", "process_tasks"),
+    ):
+        if app in apps:
+            yield [task]
+
+
+def _migrate(settings: Settings, commands: Sequence[Command], description: Description) -> list[str]:
+    """With the other commands of a Procfile's `release`."""
+    steps = [["migrate", "--noinput"]]
+    if any(text.endswith("db.DatabaseCache") for text in settings.texts("CACHES")):
+        steps.append(["createcachetable"])
+    for command in commands:
+        if (command.file, command.name) != ("Procfile", "release"):
+            continue
+        if command.needs_shell or not command.management:
+            description.remark(
+                f"Add what this release step does to `migrate` or `after`: {command.text[:200]}"
+            )
+        elif command.management[0] not in {*_IN_BUILD, *(step[0] for step in steps)}:
+            steps.append(command.management)
+    lines = [[*settings.layout.manage, *step] for step in steps]
+    return lines[0] if len(lines) == 1 else ["sh", "-c", " && ".join(map(shlex.join, lines))]
+
+
+def _sources(layout: Layout) -> Iterator[tuple[str, str]]:
+    """The project's modules by name, with their text."""
+    for path in layout.tree.below(layout.base, "*.py"):
+        if (name := layout.module_of(path)) and not ASIDE & {*path.parts} and "test" not in path.name:
+            yield name, layout.tree.text(path)
 
 
 def _applications(layout: Layout) -> Iterator[str]:
     """Celery applications as `module:app`."""
-    for path in layout.tree.below(layout.base, "*.py"):
-        name = layout.module_of(path)
-        if name and not ASIDE & {*path.parts} and "Celery(" in layout.tree.text(path):
-            for node in layout.tree.module(path).body:
-                match node:
-                    case ast.Assign(targets=[ast.Name(target)], value=ast.Call(func=function)):
-                        if ast.unparse(function).endswith("Celery"):
-                            yield f"{name}:{target}"
+    for name, text in _sources(layout):
+        if variable := re.search(r"^(\w+)(?:: [\w.]+)? = (?:celery\.)?Celery\(", text, re.MULTILINE):
+            yield f"{name}:{variable[1]}"
 
 
-def _queues(settings: Settings) -> list[str]:
+def _queues(settings: Settings, commands: Sequence[Command], description: Description) -> list[str]:
     """Names of the queues; the default comes first."""
-    names = [settings.value("CELERY_TASK_DEFAULT_QUEUE") or "celery"]
-    for setting in ("CELERY_TASK_ROUTES", "CELERY_TASK_QUEUES"):
-        for node, _ in settings.parts_of(setting):
-            match node:
-                case ast.Dict(keys=keys, values=values):
-                    for key, value in zip(keys, values, strict=True):
-                        if isinstance(key, ast.Constant) and key.value == "queue":
-                            names += [value.value] if isinstance(value, ast.Constant) else []
-                case ast.Call(func=function, args=[ast.Constant(name), *_]):
-                    names += [name] if ast.unparse(function).endswith("Queue") else []
-    return [str(name) for name in dict.fromkeys(names) if _NAME.fullmatch(str(name))]
+    code = "\n".join(text for _, text in _sources(settings.layout) if re.search("celery|_task|_async", text))
+    defaults = [settings.value(name) for name in ("CELERY_TASK_DEFAULT_QUEUE", "CELERY_DEFAULT_QUEUE")]
+    defaults += re.findall(r"""task_default_queue\s*=\s*["']([^"']+)""", code)
+    names = [next((name for name in defaults if isinstance(name, str)), "celery")]
+    for setting in ("CELERY_TASK_ROUTES", "CELERY_TASK_QUEUES", "CELERY_ROUTES", "CELERY_QUEUES"):
+        text = " ".join(ast.unparse(part.statement.value) for part in settings.parts_of(setting))
+        names += re.findall(r"(?:'queue': |Queue\((?:name=)?)'([^']+)'", text)
+    names += re.findall(r"""(?:task|apply_async)\([^)]*\bqueue=["']([^"']+)""", code)
+    names += re.findall(r"""(?s)task_routes.{0,200}?["']queue["']: ["']([^"']+)""", code)
+    for command in commands:
+        names += [name.strip() for value in command.option("-Q", "--queues") for name in value.split(",")]
+    for name in names:
+        if not _QUEUE.fullmatch(name):
+            description.remark(f"Add Celery's queue {name} to `queues`, by its real name.")
+    return [name for name in dict.fromkeys(names) if _QUEUE.fullmatch(name)]
 
 
-def _beat(settings: Settings, application: str) -> list[str] | None:
+def _beat(settings: Settings, application: str, commands: Sequence[Command]) -> list[str] | None:
     """The command of Celery's scheduler, if there are scheduled tasks."""
-    path = settings.layout.tree.find(application.partition(":")[0], settings.layout.bases)
-    text = settings.layout.tree.text(path) if path else ""
-    command = ["celery", "--app", application, "beat"]
+    words = ["celery", "--app", application, "beat"]
+    started = [command for command in commands if {"beat", "-B", "--beat"} & {*command.words}]
+    for command in started:
+        for scheduler in command.option("-S", "--scheduler"):
+            if re.fullmatch(r"[\w.:]+", scheduler):
+                return [*words, "--scheduler", scheduler]
+    code = "\n".join(text for _, text in _sources(settings.layout))
+    if re.search(r"(?i)beat_scheduler\s*=", code):
+        return words
     if "django_celery_beat" in settings.texts("INSTALLED_APPS"):
-        return [*command, "--scheduler", "django"]
-    if settings.current("CELERY_BEAT_SCHEDULE") or re.search("beat_schedule|add_periodic_task", text):
-        return command
-    return None
-
-
-def _commands(layout: Layout) -> Iterator[tuple[str, str]]:
-    """Names and lines of other commands that are kept running elsewhere."""
-    for place in dict.fromkeys((layout.base, HERE)):
-        text = layout.tree.text(place / "Procfile")
-        for name, line in re.findall(r"^([\w-]+):\s*(.+)$", text, re.MULTILINE):
-            if name not in ("web", "release") and not _ELSEWHERE.search(line):
-                yield _identifier(name), line
-    for pattern in ("*.ini", "*.conf", "*.service"):
-        for path in layout.tree.below(HERE, pattern):
-            for line, name in _SERVICE.findall(layout.tree.text(path)):
-                if not _ELSEWHERE.search(line):
-                    yield _identifier(name), line
+        return [*words, "--scheduler", "django"]
+    return words if started or re.search(r"(?i)beat_schedule\b|add_periodic_task", code) else None
 
 
 def _identifier(name: str) -> str:

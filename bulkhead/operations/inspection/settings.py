@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 from typing import Any, NamedTuple
 
-from bulkhead.operations.inspection.environment import UNKNOWN, Reader, Variable, constant
+from bulkhead.operations.inspection.environment import UNKNOWN, Reader, Variable, constant, required_fields
 from bulkhead.operations.inspection.layout import PRODUCTION, Layout
 
 _ADDING = {"append", "extend", "insert", "update", "setdefault"}
@@ -70,6 +70,9 @@ class Settings:
         body = self.layout.tree.module(path).body
         classes = {node.name: node for node in body if isinstance(node, ast.ClassDef)}
         self._walk([node for node in body if not isinstance(node, ast.ClassDef)], ())
+        for node in classes.values():
+            for read in required_fields(node):
+                self._note("", read, ())
         bases = {ast.unparse(base) for node in classes.values() for base in node.bases}
         if bases & {"Configuration", "configurations.Configuration"}:
             names = {each.lower(): each for each in classes}
@@ -109,9 +112,9 @@ class Settings:
                 case ast.Expr(value=ast.Call(func=ast.Name("include"), args=files)):  # django-split-settings
                     for path in self._included(files):
                         self._module(self.layout.module_of(path))
-                case ast.Expr(value=value) | ast.Return(value=ast.expr() as value):
+                case ast.Expr(value=value) | ast.Return(value=ast.expr() as value) | ast.Assert(test=value):
                     self._note("", value, tests)
-                case ast.Raise() if tests and not self._scope:
+                case ast.Raise() if tests and tests[0].outcome and not self._scope:
                     self.refusals.append(self._statement("", tests[0].condition, tests))
                 case ast.If(test=test, body=body, orelse=orelse):
                     self._note("", test, tests)
@@ -148,6 +151,8 @@ class Settings:
     def _assign(
         self, target: ast.expr, value: ast.expr, tests: tuple[Test, ...], *, adds: bool = False
     ) -> None:
+        if isinstance(target, ast.Attribute) and target.attr == "prefix":  # django-environ
+            self._reader.prefixes[ast.unparse(target.value)] = str(constant(value))
         while isinstance(target, ast.Subscript):  # DATABASES["default"]["HOST"] = ...
             value, target, adds = ast.Dict([target.slice], [value]), target.value, True
         if isinstance(target, ast.Tuple):
@@ -188,6 +193,18 @@ class Settings:
             if found:
                 return found
         return []
+
+    @property
+    def names(self) -> list[str]:
+        """Of all settings."""
+        return [name for scope, name in self._by_name if not scope and name.isupper() and self.current(name)]
+
+    def has_app(self, name: str) -> bool:
+        """Also if it is only named in a file that cannot be parsed."""
+        unparsed = map(self.layout.tree.text, self.layout.tree.unparsed)
+        return any(app.startswith(name) for app in self.texts("INSTALLED_APPS")) or any(
+            name in text for text in unparsed
+        )
 
     def parts(self, statement: Statement, seen: set[int] | None = None, depth: int = 0) -> Iterator[Part]:
         """Everything that a value is made of, through names and the project's own functions."""

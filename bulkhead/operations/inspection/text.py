@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import textwrap
 from collections.abc import Iterator
 from typing import Any
 
@@ -13,32 +14,9 @@ from bulkhead.operations.inspection.description import Description, Line, Lines
 
 WIDTH = 118
 _ORDER = (
-    *(
-        "name",
-        "source",
-        "ref",
-        "directory",
-        "overlay",
-        "requirements",
-        "wsgi",
-        "asgi",
-        "celery",
-        "environment",
-        "secrets",
-    ),
-    *(
-        "aliases",
-        "packages",
-        "build_packages",
-        "build",
-        "migrate",
-        "extensions",
-        "static",
-        "media",
-        "writable",
-        "cache",
-    ),
-    *("queues", "processes"),
+    *("name", "source", "ref", "directory", "overlay", "requirements", "python", "wsgi", "asgi", "celery"),
+    *("environment", "secrets", "aliases", "checks", "packages", "build_packages", "frontends", "build"),
+    *("migrate", "extensions", "static", "media", "writable", "cache", "job_queue", "queues", "processes"),
 )
 
 
@@ -46,7 +24,7 @@ def text_of(found: Description, source: str, ref: str | None = None) -> str:
     """The content of group_vars/all/application.yml."""
     application = {**found.application, "source": Line(source), **({"ref": Line(ref)} if ref else {})}
     parts = {"environment": found.settings, "secrets": found.secrets, "aliases": found.aliases}
-    lines = ["---", *(f"# {remark}" for remark in found.remarks), "application:"]
+    lines = ["---", *(line for remark in found.remarks for line in _comment(remark)), "application:"]
     for name in _ORDER:
         if name in parts:
             lines += _part(name, parts[name], "  ")
@@ -61,6 +39,14 @@ def text_of(found: Description, source: str, ref: str | None = None) -> str:
     return "\n".join(lines) + "\n"
 
 
+def _comment(text: str) -> list[str]:
+    """Remarks quote the project's files."""
+    printable = "".join(character if character.isprintable() else " " for character in text)
+    return textwrap.wrap(
+        printable, WIDTH, initial_indent="# ", subsequent_indent="#   ", break_on_hyphens=False
+    )
+
+
 def _field(name: str, line: Line, indent: str) -> Iterator[str]:
     """One line, or one for each item if that is too long."""
     # Some texts need quotes inside brackets only.
@@ -73,7 +59,7 @@ def _field(name: str, line: Line, indent: str) -> Iterator[str]:
     elif isinstance(line.value, dict):
         yield f"{indent}{name}:{_note(line)}"
         for key, item in line.value.items():
-            yield from _field(key, Line(item), f"{indent}  ")
+            yield from _field(_flow(key), Line(item), f"{indent}  ")
     else:
         yield f"{indent}{name}:{_note(line)}"
         yield from (f"{indent}  - {_flow(item)}" for item in line.value)
@@ -106,7 +92,7 @@ def _flow(value: Any) -> str:
     """The value on one line."""
     match value:
         case dict():
-            return "{" + ", ".join(f"{key}: {_flow(item)}" for key, item in value.items()) + "}"
+            return "{" + ", ".join(f"{_flow(key)}: {_flow(item)}" for key, item in value.items()) + "}"
         case list():
             return "[" + ", ".join(map(_flow, value)) + "]"
         case str() if "{{" in value:

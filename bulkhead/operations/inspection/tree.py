@@ -17,6 +17,7 @@ SKIPPED = {
 }
 # Python 3.14 allows `except A, B:`, which older ones cannot parse.
 _BARE_EXCEPT = re.compile(r"^(\s*except )(\w[\w.]*(?:, *\w[\w.]*)+)(?=:)", re.MULTILINE)
+_F_STRING = re.compile(r"""\br?fr?(["']).*\1""")
 
 
 class Tree:
@@ -27,6 +28,7 @@ class Tree:
         self.files = frozenset(self._walk())
         self.text = cache(self._text)
         self.module = cache(self._module)
+        self.unparsed: dict[PurePosixPath, int] = {}  # with the line of the first error
 
     def _walk(self) -> Iterator[PurePosixPath]:
         for directory, names, files in os.walk(self.root):
@@ -43,19 +45,26 @@ class Tree:
             return (
                 ""
                 if full.stat().st_size > LARGEST_BYTES
-                else full.read_text(encoding="utf-8", errors="replace")
+                else full.read_text(encoding="utf-8-sig", errors="replace")
             )
         except OSError:
             return ""
 
     def _module(self, path: PurePosixPath) -> ast.Module:
         """The file as parsed Python; without statements if it is not valid."""
-        try:
-            with warnings.catch_warnings():
-                warnings.simplefilter("ignore")
-                return ast.parse(_BARE_EXCEPT.sub(r"\1(\2)", self.text(path)))
-        except (SyntaxError, ValueError, RecursionError, MemoryError):
-            return ast.Module([], [])
+        lines = _BARE_EXCEPT.sub(r"\1(\2)", self.text(path)).split("\n")
+        while True:
+            try:
+                with warnings.catch_warnings():
+                    warnings.simplefilter("ignore")
+                    return ast.parse("\n".join(lines))
+            except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
+                number = min(getattr(error, "lineno", None) or 1, len(lines))
+            self.unparsed.setdefault(path, number)
+            # Python 3.12 allows the same quotes inside an f-string. The rest of the file is still useful.
+            lines[number - 1], replaced = _F_STRING.subn("''", lines[number - 1], count=1)
+            if not replaced:
+                return ast.Module([], [])
 
     def find(self, module: str, bases: Sequence[PurePosixPath]) -> PurePosixPath | None:
         """The file of a Python module below one of the directories."""

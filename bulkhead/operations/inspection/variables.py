@@ -1,4 +1,4 @@
-"""Decides about the environment variables that settings read."""
+"""The settings that Bulkhead manages, and the variables without which the project's own do not load."""
 
 from __future__ import annotations
 
@@ -7,131 +7,120 @@ import re
 from collections.abc import Iterator
 
 from bulkhead.config.ansible_values import is_secret
-from bulkhead.config.derived_settings import DERIVED
+from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.node.release.settings_check import is_own_key
 from bulkhead.operations.inspection.description import Description, Line
-from bulkhead.operations.inspection.environment import Variable
+from bulkhead.operations.inspection.environment import Variable, constant
 from bulkhead.operations.inspection.settings import Part, Settings, in_production
 
-# What an application gets without a line in its description (docs/settings.md).
-PROVIDED = DERIVED | {
-    *("DATABASE_DIRECT_URL", "DATABASE_DIRECT_PORT", "DATABASE_POOLING"),
-    *("DATABASE_URL", "CELERY_BROKER_URL", "CACHE_URL", "CACHE_HOST", "CACHE_PORT", "CACHE_USER"),
-    *("CACHE_PASSWORD", "NODE_NAME", "RELEASE_ID", "PATH", "TMPDIR", "MEDIA_ROOT", "QUEUES", "VOLUMES"),
-    "SCHEDULES_FILE",
-}
-_TRUE = {"1", "true", "yes", "on", "y", "t"}
 _SITE = re.compile(r"(.*_)?(SITE|BASE|ROOT|PUBLIC|APP|FRONTEND)_?(URL|ROOT|URI|DOMAIN)|(SITE|ROOT)_URL")
-_CACHE = re.compile(r".*(REDIS|VALKEY|CACHE|CELERY_BACKEND|RESULT_BACKEND)(_?(URL|URI|LOCATION|DSN))?")
 _HERE = re.compile(r"(https?://)?(localhost|127\.0\.0\.1|0\.0\.0\.0)(:\d+)?(/?)")
+# Required variables whose names say what they are.
+_KNOWN = {
+    r"(?:DATABASE|DB|POSTGRES)_(URL|HOST|PORT|NAME|USER|PASSWORD)": "DATABASE_{}",
+    r"BROKER_(URL)": "CELERY_BROKER_{}",
+}
 _FIRST = "{{ public_hosts | first }}"
 _HOSTS = "{{ public_hosts | join(',') }}"
-_UNREAD = "the settings do not read it yet"
+_JSON_HOSTS = '["{{ public_hosts | join(\'", "\') }}"]'
+_EMPTY = {"int": "0", "float": "0", "bool": "False", "json": "{}"}
+_RANDOM = "random, unless you put a value into secrets.yml"
 
 
-def secret_key(settings: Settings, found: Description) -> None:
-    names = [each.name for each in settings.variables("SECRET_KEY") if re.search("SECRET|KEY", each.name)]
-    name = next((name for name in names if not name.endswith(("_FILE", "_PATH"))), None)
-    is_read = name or found.state('SECRET_KEY = os.environ["SECRET_KEY"]')
-    found.secrets[name or "SECRET_KEY"] = Line(None, "" if is_read else _UNREAD)
+def manage(settings: Settings, description: Description) -> None:
+    """DEBUG, SECRET_KEY and ALLOWED_HOSTS come from the overlay, whatever the project does."""
+    own = settings.direct(ast.Name("SECRET_KEY"))
+    names = [own.name] if own and re.search("(SECRET|KEY)$", own.name) else []
+    names += [one.name for one in settings.variables("SECRET_KEY") if one.name.endswith("SECRET_KEY")]
+    name = next(iter(names), "SECRET_KEY")
+    description.secrets[name] = Line(None)
+    description.managed |= {"DEBUG": "False", "SECRET_KEY": f'os.environ["{name}"]'}
+    for variable in settings.variables("DEBUG"):
+        if variable.is_required:
+            description.settings[variable.name] = Line("0")
+
+    text = " ".join({ast.unparse(part.statement.value) for part in settings.parts_of("ALLOWED_HOSTS")})
+    for variable in settings.variables("ALLOWED_HOSTS"):
+        if re.search("HOST|DOMAIN|SITE|URL", variable.name):
+            description.varying[variable.name] = Line(_hosts(variable, text))
+    names = [name for name, line in description.varying.items() if line.value == _HOSTS]
+    name = next(iter(names), "PUBLIC_HOSTS" if "ALLOWED_HOSTS" in description.varying else "ALLOWED_HOSTS")
+    description.varying[name] = Line(_HOSTS)
+    description.statements.append(f'ALLOWED_HOSTS = os.environ["{name}"].split(",")\n')
 
 
-def debug(settings: Settings, found: Description) -> None:
-    variable = next(iter(settings.variables("DEBUG")), None)
-    if variable is None:
-        if settings.value("DEBUG") is True and not found.state("DEBUG = False"):
-            found.settings["DEBUG"] = Line("False", _UNREAD)
-        return
-    default = str(variable.default)
-    match value := settings.current("DEBUG")[0].value:
-        case ast.Compare(ops=[ast.Eq()], comparators=[ast.Constant(str(text))]):
-            is_on, off = default == text, "False" if text.lower() in _TRUE else "production"
-        case ast.Compare(ops=[ast.NotEq()], comparators=[ast.Constant(str(text))]):
-            is_on, off = default != text, text
-        case _:
-            is_on = variable.is_required or default.lower() in _TRUE
-            off = "0" if "int(" in ast.unparse(value) else "False"
-    if is_on:
-        found.settings[variable.name] = Line(off)
+def _hosts(variable: Variable, text: str) -> str:
+    """The public names as the project reads them, because it may derive other settings from them."""
+    if variable.name.endswith(("URL", "URI")):
+        return f"https://{_FIRST}"
+    if re.search("json|literal_eval", text) or variable.kind == "json":
+        return _JSON_HOSTS
+    if re.search(r"split\((['\"] ['\"])?\)", text):
+        return "{{ public_hosts | join(' ') }}"
+    return _HOSTS if re.search("HOSTS|DOMAINS|NAMES", variable.name) or "split" in text else _FIRST
 
 
-def hosts(settings: Settings, found: Description) -> None:
-    """ALLOWED_HOSTS must have the public names, or every request gets 400."""
-    variables = settings.variables("ALLOWED_HOSTS")
-    names = [each.name for each in variables if re.search("HOST|DOMAIN|SITE|URL", each.name)]
-    if "*" in settings.texts("ALLOWED_HOSTS"):
-        return
-    if not names:
-        is_read = found.state('ALLOWED_HOSTS = os.environ["ALLOWED_HOSTS"].split(",")')
-        found.varying["ALLOWED_HOSTS"] = Line(_HOSTS, "" if is_read else _UNREAD)
-        return
-    name = next((name for name in names if "ALLOWED" in name), names[0])
-    text = " ".join(ast.unparse(each.value) for each in settings.current("ALLOWED_HOSTS"))
-    value = _HOSTS
-    if name.endswith(("URL", "URI")):
-        value = f"https://{_FIRST}"
-    elif "json.loads" in text:
-        value = '["{{ public_hosts | join(\'", "\') }}"]'
-    elif re.search(r"split\((['\"] ['\"])?\)", text):
-        value = "{{ public_hosts | join(' ') }}"
-    elif re.match(r"\[(os\.|env|config|getenv)", text) and "split" not in text:
-        value = _FIRST
-    found.varying[name] = Line(value)
+def keys(settings: Settings, description: Description) -> None:
+    """Further keys of the application whose value or fallback is in the source."""
+    names = settings.names
+    for name in names:
+        if name not in description.managed and is_own_key(name, names):
+            variable = settings.direct(ast.Name(name))
+            value = variable.default if variable else constant(settings.current(name)[0].value)
+            if value and isinstance(value, str):
+                secret = variable.name if variable else name
+                description.secrets.setdefault(secret, Line(None, _RANDOM))
+                description.managed[name] = f'os.environ["{secret}"]'
 
 
-def site(settings: Settings, found: Description) -> None:
+def site(settings: Settings, description: Description) -> None:
     """The site's own address, if it would be localhost."""
-    for each in _all(settings):
-        here = _HERE.fullmatch(each.default) if isinstance(each.default, str) else None
-        if here and _SITE.fullmatch(each.name) and each.name not in found.names():
+    for variable in _unconditional(settings):
+        here = _HERE.fullmatch(variable.default) if isinstance(variable.default, str) else None
+        if here and _SITE.fullmatch(variable.name) and variable.name not in description.names():
             value = f"{'https://' if here[1] else ''}{_FIRST}{here[4]}"
-            found.varying[each.name] = Line(value, "a guess from its name")
+            description.varying[variable.name] = Line(value, "a guess from its name")
 
 
-def services(settings: Settings, found: Description) -> None:
-    """The broker, which Celery itself finds by CELERY_BROKER_URL, and the cache."""
-    for each in [*settings.variables("CELERY_BROKER_URL"), *settings.variables("BROKER_URL")]:
-        if each.is_required and each.name not in PROVIDED:
-            found.aliases[each.name] = Line("CELERY_BROKER_URL")
-    for setting in ("CELERY_RESULT_BACKEND", "CACHES", "CHANNEL_LAYERS"):
-        cache = next((each for each in settings.variables(setting) if _CACHE.fullmatch(each.name)), None)
-        if cache is None or cache.name in found.names():
-            continue
-        if cache.is_required or "redis://" in " ".join(settings.texts(setting)):
-            if cache.name in PROVIDED:
-                found.remark(f"The settings need {cache.name}: add hosts to the group caches.")
-            else:
-                found.aliases[cache.name] = Line("CACHE_URL", "needs hosts in the group caches", is_open=True)
-
-
-def required(settings: Settings, found: Description) -> None:
+def required(settings: Settings, description: Description) -> None:
     """Other variables without which the settings do not load."""
-    reads = list(_all(settings))
-    optional = {each.name for each in reads if not each.is_required} | found.names()
-    for each in reads:
-        if each.name in optional or each.name in PROVIDED:
+    variables = list(_unconditional(settings))
+    optional = {variable.name for variable in variables if not variable.is_required}
+    for variable in [*(one for one in variables if one.name not in optional), *_insisted_on(settings)]:
+        name = variable.name
+        if name in PROVIDED or name in description.names():
             continue
-        if is_secret(each.name):
-            found.secrets[each.name] = Line(None, "random, unless you put a value into secrets.yml")
+        known = [
+            to.format(end[1]) for pattern, to in _KNOWN.items() if (end := re.search(f"{pattern}$", name))
+        ]
+        if known:
+            description.aliases[name] = Line(known[0])
+        elif is_secret(name):
+            description.secrets[name] = Line(None, _RANDOM)
+        elif name.endswith("HOSTS"):
+            description.varying[name] = Line(_hosts(variable, ""))
         else:
-            value = {"int": "0", "float": "0", "bool": "False"}.get(each.kind, "")
-            found.settings[each.name] = Line(value, "the settings need a value")
+            description.settings[name] = Line(_EMPTY.get(variable.kind, ""), "the settings need a value")
 
 
-def refusals(settings: Settings, found: Description) -> None:
-    """Variables without which the settings raise an error: `if not X: raise ImproperlyConfigured`."""
+def _insisted_on(settings: Settings) -> Iterator[Variable]:
+    """`if not X: raise ImproperlyConfigured`."""
     for refusal in settings.refusals:
         match refusal.value if in_production(refusal.tests) else None:
             case ast.UnaryOp(op=ast.Not(), operand=value) | ast.Compare(left=value, ops=[ast.Is()]):
-                read = settings.direct(value, refusal._replace(tests=()))
-                if read and not (read.default or read.name in found.names() or read.name in PROVIDED):
-                    text = _HOSTS if "HOSTS" in read.name else ""
-                    found.varying[read.name] = Line(text, "the settings refuse to load without it")
+                variable = settings.direct(value, refusal._replace(tests=()))
+                if variable and not variable.default:
+                    yield variable
 
 
-def _all(settings: Settings) -> Iterator[Variable]:
-    """Variables of all statements that run under no condition."""
+def _unconditional(settings: Settings) -> Iterator[Variable]:
+    """Variables of the statements that always run in production."""
     for statement in settings.statements:
-        if not statement.tests and not statement.scope:
+        if not statement.scope and all(_is_debug_off(*test) for test in statement.tests):
             for node in ast.walk(statement.value):
-                if found := settings.read(Part(node, statement)):
-                    yield found
+                if variable := settings.read(Part(node, statement)):
+                    yield variable
+
+
+def _is_debug_off(condition: ast.expr, outcome: bool) -> bool:
+    return (ast.unparse(condition), outcome) in (("DEBUG", False), ("not DEBUG", True))
