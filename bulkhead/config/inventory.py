@@ -12,7 +12,7 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -239,10 +239,7 @@ def _explained(stderr: str, sources: str) -> SettingsError:
     message = errors[0].removeprefix("[ERROR]:").strip()
     if "parse inventory source" in message and ".lab" in message:
         return _no_lab()
-    from bulkhead.config.secrets_file import check  # slow import, needed only here
-
-    for file in _variable_files(sources):
-        check(file)
+    check_files(sources)
     if "vault" in message.lower():
         return SettingsError(
             f"Cannot read the inventory's secrets: {message}",
@@ -254,13 +251,11 @@ def _explained(stderr: str, sources: str) -> SettingsError:
     )
 
 
-def _variable_files(sources: str) -> Iterator[Path]:
-    """Files with variables. Ansible's errors do not name the file."""
-    for source in _sources(sources).split(","):
-        for directory in ("group_vars", "host_vars"):
-            for file in sorted((project() / source / directory).rglob("*")):
-                if file.is_file() and file.suffix in ("", ".yml", ".yaml", ".json"):
-                    yield file
+def check_files(sources: str = "", *, groups: str = "*") -> None:
+    """Raises SettingsError for a file that Ansible cannot read. Its own errors do not name the file."""
+    from bulkhead.config import inventory_files  # slow import
+
+    inventory_files.check([project() / source for source in _sources(sources).split(",")], groups=groups)
 
 
 def _no_lab() -> SettingsError:

@@ -119,6 +119,9 @@ def _problem(schema: dict[str, Any], raw: Any, detail: ErrorDetails, root: str, 
         value = shown(found.get("kind") if isinstance(found, Mapping) else found)
         what = f"unknown kind {value}"
         mend = f"Use one of: {', '.join(node['discriminator']['mapping'])}."
+    elif found is None and not bad_key and loc:
+        what = "has no value"
+        mend = f"Set it: {described}{example}" if described else "Set it, or remove the line."
     elif kind == "too_short":
         what = "must have at least one entry"
         mend = f"Add one: {described}{example}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import textwrap
 from collections.abc import Iterator, Mapping
@@ -110,11 +111,13 @@ class SecretsFile:
         replace_private(self.path, text)
 
 
-def check(path: Path) -> None:
-    """Raises an error with file and line if Ansible cannot read the file. Does not decrypt a vault."""
+_PASTED = {r"^ *\t": "a tab", r"^[^#'\"]*\u00a0": "a no-break space", "^```": "a code fence"}
+
+
+def check(path: Path) -> dict[str, Any]:
+    """Its variables, or an error with file and line if Ansible cannot read it. Does not decrypt a vault."""
     text = _read(path)
-    if not is_vault(text):
-        _parsed(path, text)
+    return {} if is_vault(text) else _parsed(path, text)
 
 
 def _read(path: Path) -> str:
@@ -134,14 +137,22 @@ def _read(path: Path) -> str:
 
 def _parsed(path: Path, text: str) -> dict[str, Any]:
     mend = "Correct the file (for a vault: `ansible-vault edit`). Keep it: the cluster needs its secrets."
+    if "secret" not in path.name and "vault" not in path.name:
+        mend = "Correct the file."
     try:
         found = yaml.load(text, Loader=_Loader)  # noqa: S506  # a SafeLoader
     except yaml.YAMLError as error:
         # The error's text would quote secrets.
         mark = getattr(error, "problem_mark", None)
-        raise SettingsError(
-            f"{path}{f', line {mark.line + 1}' if mark else ''}: not valid YAML.", mend=mend
-        ) from None
+        place = f"{path}, line {mark.line + 1}" if mark else str(path)
+        for number, line in enumerate(text.splitlines(), 1):
+            if pasted := next((name for start, name in _PASTED.items() if re.search(start, line)), None):
+                place, mend = (
+                    f"{path}, line {number}",
+                    f"The line has {pasted}. Remove it, and indent with spaces.",
+                )
+                break
+        raise SettingsError(f"{place}: not valid YAML.", mend=mend) from None
     if found is not None and not isinstance(found, dict):
         raise SettingsError(f"{path} contains no variables.", mend=mend)
     return found or {}

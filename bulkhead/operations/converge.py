@@ -14,7 +14,7 @@ from typing import Any
 
 from bulkhead.cluster import fencing
 from bulkhead.cluster.connections import Connections
-from bulkhead.config.inventory import load
+from bulkhead.config.inventory import check_files, load
 from bulkhead.config.places import FILES, ansible_environment, project
 from bulkhead.errors import CancelledError, FailedError, SettingsError
 from bulkhead.operations.base import Operation, print_line
@@ -31,7 +31,9 @@ def tiers() -> list[str]:
 
 
 def check() -> None:
+    check_files(groups="all")
     if _play("preflight", progress=True) != 0:
+        check_files()  # not before: Ansible ignores files of groups that do not exist
         raise SettingsError("The inventory has problems, listed above. No host was contacted.")
 
 
@@ -40,6 +42,7 @@ def converge(
 ) -> None:
     if tier is not None and tier not in tiers():
         raise SettingsError(f"There is no tier {tier!r}.", mend=f"Tiers: {', '.join(tiers())}.")
+    check_files(groups="all")
     name = " ".join(["converge", *([tier] if tier else [])])
     playbook = tier or "site"
     arguments = ["--limit", limit] if limit else []

@@ -1,8 +1,9 @@
-"""Aliases of settings: each names an existing setting, and has a name that no setting has."""
+"""The sources of the application's settings: its overlay exists, and its aliases name existing settings."""
 
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 
+from bulkhead.config.places import project
 from bulkhead.config.problem import Problem
 from bulkhead.preflight.cluster import Cluster
 
@@ -11,6 +12,13 @@ SOURCES = ("release_environment", "release_secret_environment")
 
 def check(cluster: Cluster) -> Iterator[Problem]:
     application = cluster.application
+    if application and application.overlay and not (project() / application.overlay).is_dir():
+        yield Problem(
+            cluster.at("overlay"),
+            f"{project() / application.overlay} is not a directory",
+            application.overlay,
+            "Correct the path, which is relative to your project, or remove the field.",
+        )
     if application is None or not application.aliases or any(map(cluster.is_broken, SOURCES)):
         return
     public, all_of_them = (_names(cluster, sources) for sources in (SOURCES[:1], SOURCES))

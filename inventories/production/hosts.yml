@@ -2,15 +2,10 @@
 # An example of a production environment, with addresses reserved for documentation (RFC 5737, RFC 3849). Replace every
 # value. docs/your-own-hosts.md explains each step.
 #
-#   export ANSIBLE_INVENTORY=inventories/shared,inventories/production
-#   ansible-playbook playbooks/preflight.yml          checks the inventory
-#   ansible-playbook playbooks/site.yml --check       shows what would change
-#   ansible-playbook playbooks/site.yml               changes it
-#
-# Secrets are in group_vars/all/secrets.yml, encrypted by Ansible Vault. To create the file, or to add missing secrets:
-#
-#   export ANSIBLE_VAULT_PASSWORD_FILE=~/.bulkhead-vault-password      # or a program that prints it
-#   python -m bulkhead.secrets --vault --output inventories/production/group_vars/all/secrets.yml
+#   bulkhead --environment production secrets                generates group_vars/all/secrets.yml, encrypted
+#   bulkhead --environment production check                  checks the inventory
+#   bulkhead --environment production converge --dry-run     shows what would change
+#   bulkhead --environment production converge               changes it
 #
 # The example has no secrets file, so that no one uses its passwords. Edit yours with `ansible-vault edit`.
 #

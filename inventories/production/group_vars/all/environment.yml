@@ -12,7 +12,7 @@ virtual_addresses:
   - {name: internal, address: 198.51.100.103, kind: internal, owner: lb1}
 
 # Public names of the application. They are added to the public certificate.
-public_names: [forge.example.org]
+public_names: [www.example.org]
 
 # Directory on the controller for built releases.
 release_store: .releases

@@ -1,0 +1,38 @@
+"""Mistakes in the files of an inventory, which Ansible reports without their place or not at all."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from fnmatch import fnmatch
+from pathlib import Path
+
+from bulkhead.config import secrets_file
+from bulkhead.config.places import FILES
+from bulkhead.errors import SettingsError
+
+
+def check(sources: Iterable[Path], *, groups: str) -> None:
+    """Raises SettingsError for the first file that is not YAML, and for a description without content.
+    `groups` is a pattern for the groups and hosts whose files are read."""
+    files = [file for source in sources for file in _files(source, groups)]
+    variables = {file: secrets_file.check(file) for file in files}
+    # Otherwise the inventory would silently have Bulkhead's example.
+    own = [file for file in files if not file.is_relative_to(FILES)]
+    if not any("application" in variables[file] for file in own):
+        for file in own:
+            if file.stem == "application":
+                raise SettingsError(
+                    f"{file} describes no application.",
+                    mend="Remove the file, then run: bulkhead app.inspect DIRECTORY",
+                )
+
+
+def _files(source: Path, groups: str) -> Iterator[Path]:
+    files = [source / "hosts.yml"]
+    for path in sorted(source.glob("*_vars/*")):
+        if fnmatch(path.stem, groups):
+            files += sorted(path.rglob("*")) if path.is_dir() else [path]
+    for file in files:
+        is_read = file.suffix in ("", ".yml", ".yaml", ".json") and not file.name.endswith("~")
+        if file.is_file() and is_read and not file.name.startswith("."):
+            yield file

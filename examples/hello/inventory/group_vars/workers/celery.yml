@@ -1,3 +1,0 @@
----
-# Replaces the lab's schedule, which is for examples/forge.
-celery_schedules: "{{ application | schedules | celery_schedules }}"
