@@ -107,6 +107,8 @@ def _play(name: str, *arguments: str, progress: bool) -> int:
     environment = ansible_environment()
     if progress:
         environment.setdefault("ANSIBLE_STDOUT_CALLBACK", "bulkhead_progress")
+    if "--limit" not in arguments:  # then only optional groups can be missing, and preflight checks those
+        environment.setdefault("ANSIBLE_HOST_PATTERN_MISMATCH", "ignore")
     program = Path(sys.executable).parent / "ansible-playbook"
     command = [str(program), str(PLAYBOOKS / f"{name}.yml"), *arguments]
     ansible = subprocess.Popen(command, cwd=project(), env=environment)

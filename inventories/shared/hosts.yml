@@ -3,5 +3,3 @@
 # every environment.
 all:
   hosts: {}
-  # Optional groups. Ansible would warn about each play for a group that does not exist.
-  children: {backups: {}, brokers: {}, caches: {}, filers: {}, witnesses: {}, workers: {}}
