@@ -116,8 +116,8 @@ def _environment(home: Path) -> dict[str, str]:
     return {
         "HOME": str(home),
         "LANG": "C.UTF-8",
-        # Node.js has its own list of CAs, without those of the host.
-        "NODE_EXTRA_CA_CERTS": "/etc/ssl/certs/ca-certificates.crt",
+        # Node.js, and any pip but Debian's, have their own lists of CAs, without those of the host.
+        **dict.fromkeys(("NODE_EXTRA_CA_CERTS", "REQUESTS_CA_BUNDLE"), "/etc/ssl/certs/ca-certificates.crt"),
         "PATH": "/usr/local/bin:/usr/bin:/bin",
         "PIP_CACHE_DIR": str(home / "pip-cache"),
         "PIP_DISABLE_PIP_VERSION_CHECK": "1",
