@@ -255,6 +255,17 @@ def test_an_entry_point_that_forces_its_settings_gets_the_overlay(python: Path, 
     assert ("overlay", "DJANGO_SETTINGS_MODULE") in project.problems()
 
 
+def test_a_package_that_reads_the_settings_on_import_gets_all_of_them(python: Path, tmp_path: Path) -> None:
+    files = {
+        "shop/__init__.py": "from .celery import APPS\n",
+        "shop/celery.py": "from django.conf import settings\nAPPS = settings.INSTALLED_APPS\n",
+        "manage.py": "import django, json\ndjango.setup()\nimport shop\nprint(json.dumps(shop.APPS))\n",
+    }
+    project = Project(python, tmp_path, "", **files).inspect()
+    assert project.run(*project.application["migrate"][1:]) == ["django.contrib.staticfiles"]
+    assert project.problems() == set()
+
+
 POSTGRES = """
 SECRET_KEY = os.environ["SECRET_KEY"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "HOST": os.environ["DATABASE_HOST"]}}

@@ -25,7 +25,7 @@ KEY = re.compile(r"SECRET(_?KEY)?(S|_FALLBACKS)?$|(SIGNING|ENCRYPTION|HMAC|JWT|F
 OF_ANOTHER_SERVICE = re.compile(
     r"CLIENT|CONSUMER|API|AUTH\d|OAUTH|SOCIAL|CAPTCHA|TURNSTILE|AWS|S3|STRIPE|APP_S"
 )
-# Django's defaults for an unnamed host, and those of the libraries for queues.
+# Settings that name a cache or a broker.
 SERVICES = re.compile(
     r"CACHES|CHANNEL_LAYERS|RQ(_QUEUES)?|HUEY|Q_CLUSTER|TASKS|DRAMATIQ_\w+|CACHEOPS_REDIS|SESSION_REDIS"
     r"|(CELERY_)?(BROKER_URL|RESULT_BACKEND)"
@@ -46,21 +46,19 @@ def is_own_key(setting: str, names: Collection[str]) -> bool:
     """`names`: all settings. X_SECRET beside X_ID is the login to another service."""
     setting = setting.upper()
     login = [setting.removesuffix("SECRET") + part for part in ("ID", "KEY", "CLIENT_ID")]
-    return bool(KEY.search(setting) and not OF_ANOTHER_SERVICE.search(setting)) and not any(
-        name in names for name in login
-    )
+    is_login = OF_ANOTHER_SERVICE.search(setting) or any(name in names for name in login)
+    return bool(KEY.search(setting) and (not is_login or re.search("JWT|SIGNING|WEBHOOK", setting)))
 
 
 def texts(value: Any, path: str, depth: int = 0) -> Iterator[tuple[str, str]]:
     """Every string in a setting, with its path."""
-    if isinstance(value, bytes):
-        value = value.decode(errors="replace")
-    if isinstance(value, str):
-        yield path, value
-    elif depth < DEEPEST and isinstance(value, Mapping):
+    kind = type(value)  # isinstance() would evaluate Django's lazy objects
+    if issubclass(kind, str | bytes):
+        yield path, value if issubclass(kind, str) else value.decode(errors="replace")
+    elif depth < DEEPEST and issubclass(kind, dict):
         for key, item in value.items():
             yield from texts(item, f"{path}.{key}", depth + 1)
-    elif depth < DEEPEST and isinstance(value, list | tuple | set):
+    elif depth < DEEPEST and issubclass(kind, list | tuple | set):
         for item in value:
             yield from texts(item, path, depth + 1)
 

@@ -29,13 +29,23 @@ def of_hosts(inventory: Inventory, hosts: Sequence[Host], *, only_secrets: bool)
     names = (SECRETS,) if only_secrets else (ENVIRONMENT, SECRETS)
     variables = {host.name: {name: host.variables.get(name) or {} for name in names} for host in hosts}
     if templates := [name for name in names if any(first_template(own[name]) for own in variables.values())]:
+        empty = {host: _empty(own[SECRETS]) for host, own in variables.items()}
         for host, values in _evaluated(list(variables), templates).items():
+            if isinstance(secrets := values.get(SECRETS), dict):
+                # A lookup that finds nothing on this machine must not erase the host's secret.
+                values[SECRETS] = {
+                    name: value for name, value in secrets.items() if value != "" or name in empty[host]
+                }
             variables[host] |= values
     settings = {}
     for host, own in variables.items():
         _require_valid(inventory, host, own)
         settings[host] = own_settings(inventory.application, own.get(ENVIRONMENT, {}), own[SECRETS])
     return {host: {"secrets": own["secrets"]} if only_secrets else own for host, own in settings.items()}
+
+
+def _empty(secrets: Any) -> set[str]:
+    return {name for name in secrets if secrets[name] == ""} if isinstance(secrets, Mapping) else set()
 
 
 def _require_valid(inventory: Inventory, host: str, variables: Mapping[str, Any]) -> None:

@@ -34,21 +34,21 @@ if "DATABASE_POOLING" in os.environ:
 """
 
 
-def decide(settings: Settings, description: Description) -> None:
+def decide(settings: Settings, found: Description) -> None:
     if any(_SHORT.search(ast.unparse(statement.value)) for statement in settings.statements):
-        description.preparations.append(_SHORTENED)
+        found.preparations.append(_SHORTENED)
     engine = (
         "django.contrib.gis.db.backends.postgis" if is_spatial(settings) else "django.db.backends.postgresql"
     )
     # Django's connections belong to threads, and under ASGI each request has a new one.
-    age = "0" if "asgi" in description.application else '0 if _options.get("pool") else 300'
-    description.statements.append(_DATABASE.format(engine=engine, age=age))
-    _aliases(settings, description)
+    age = "0" if "asgi" in found.application else '0 if _options.get("pool") else 300'
+    found.state(_DATABASE.format(engine=engine, age=age))
+    _aliases(settings, found)
     for statement in settings.current("DATABASES"):
         if isinstance(statement.value, ast.Dict):
             for alias in map(constant, statement.value.keys):
                 if isinstance(alias, str) and alias != "default":
-                    description.remark(
+                    found.remark(
                         f"The cluster has one database. Set or remove DATABASES[{alias!r}] in the overlay."
                     )
 

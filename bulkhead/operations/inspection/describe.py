@@ -9,24 +9,22 @@ from pathlib import Path, PurePosixPath
 
 from bulkhead.config.extensions import is_known
 from bulkhead.operations.inspection import (
-    commands,
     database,
     files,
     frontends,
     overlay,
     packages,
-    redis,
     services,
     variables,
 )
 from bulkhead.operations.inspection.description import Description, Line
-from bulkhead.operations.inspection.files import VOLUMES_TEXT
+from bulkhead.operations.inspection.files import UPLOADS, VOLUMES, VOLUMES_TEXT
 from bulkhead.operations.inspection.layout import Layout, entry, find, lacking, settings_module
 from bulkhead.operations.inspection.settings import Settings
 from bulkhead.operations.inspection.tree import Tree
 from bulkhead.preflight.names import is_reserved
 
-__all__ = ["VOLUMES_TEXT", "describe"]
+__all__ = ["UPLOADS", "VOLUMES", "VOLUMES_TEXT", "describe"]
 
 # Operations of migrations that create an extension, if the extension has another name.
 _OPERATIONS = {"crypto": "pgcrypto", "trigram": "pg_trgm", "btreegin": "btree_gin", "btreegist": "btree_gist"}
@@ -58,11 +56,13 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
     description = Description()
     description.application["name"] = Line(_name(layout.base.name, name, module.partition(".")[0]))
     if outside := frontends.referenced_outside(layout, settings):
-        layout = replace(layout, base=PurePosixPath(os.path.commonpath([layout.base, *outside])))
+        layout = replace(
+            layout, base=PurePosixPath(os.path.commonpath([layout.base, *outside])), inner=layout.base
+        )
         settings = Settings(layout, module)
     if layout.base != PurePosixPath("."):
         description.application["directory"] = Line(str(layout.base))
-    names = packages.decide(layout, description)
+    packages.decide(layout, description)
     _entries(layout, settings, description)
     description.application["checks"] = Line({"strict": True})
     description.settings["DJANGO_SETTINGS_MODULE"] = Line(overlay.MODULE)
@@ -70,17 +70,16 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
         description.settings["DJANGO_CONFIGURATION"] = Line(settings.configuration)
     if paths := [str(base.relative_to(layout.base)) for base in layout.bases if base != layout.base]:
         description.settings["PYTHONPATH"] = Line(":".join(paths))
-    for decide in (variables.manage, database.decide, files.static, files.uploads, files.writable):
-        decide(settings, description)
-    services.decide(settings, commands.of_project(layout), description)
-    redis.decide(settings, names, description)
-    for decide in (variables.keys, variables.site, variables.required, frontends.decide, _build):
+    for decide in (
+        *(variables.debug, variables.secret_key, variables.hosts, database.decide),
+        *(files.static, files.uploads, files.writable, services.decide, variables.services),
+        *(variables.keys, variables.site, variables.required, variables.refusals, frontends.decide, _build),
+    ):
         decide(settings, description)
     if extensions := _extensions(layout, settings):
         description.application["extensions"] = Line(extensions)
     _unread(settings, module, description)
-    overlay.write_settings(settings, module or "settings", description)
-    overlay.write_entry(layout, description)
+    overlay.decide(layout, module or "settings", description)
     return description
 
 

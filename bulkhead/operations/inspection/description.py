@@ -25,11 +25,20 @@ class Description:
     aliases: Lines = field(default_factory=dict)
     varying: Lines = field(default_factory=dict)  # application_environment
     remarks: list[str] = field(default_factory=list)  # what no line can say
-    # Python for the overlay.
-    managed: dict[str, str] = field(default_factory=dict)  # settings that the project cannot assign
-    preparations: list[str] = field(default_factory=list)  # before the project's settings
+    is_open: bool = True  # the overlay can take statements
+    preparations: list[str] = field(default_factory=list)  # Python, before the project's settings
     statements: list[str] = field(default_factory=list)  # after them
     files: dict[str, str] = field(default_factory=dict)  # of the operator's project, by path
+    managed: dict[str, str] = field(
+        default_factory=dict
+    )  # Python for settings that the project cannot assign
+    packages: set[str] = field(default_factory=set)  # the project's
+
+    def state(self, statement: str) -> bool:
+        """Adds it to the overlay, if that can take statements."""
+        if self.is_open:
+            self.statements.append(statement)
+        return self.is_open
 
     def remark(self, text: str) -> None:
         if text not in self.remarks:

@@ -25,8 +25,12 @@ _START_FILES = ("Procfile", "Dockerfile*", "*.sh", "*.ini", "*.yml", "*.yaml", "
 class Layout:
     tree: Tree
     home: PurePosixPath  # of manage.py
-    packages: PurePosixPath  # of the file that lists them
     base: PurePosixPath  # has everything that a release needs; commands run here
+    inner: PurePosixPath | None = None  # has the list of packages, if a front end beside it widened `base`
+
+    @property
+    def packages(self) -> PurePosixPath:
+        return self.inner or self.base
 
     @property
     def bases(self) -> tuple[PurePosixPath, ...]:
@@ -82,8 +86,8 @@ def find(tree: Tree, directory: str | None) -> Layout:
     home = found[0].parent
     for place in (home, *home.parents):
         if any(place / name in tree.files for name in (*LOCKED, "Pipfile.lock")) or lists(tree, place):
-            return Layout(tree, home, place, place)
-    return Layout(tree, home, home, home)
+            return Layout(tree, home, place)
+    return Layout(tree, home, home)
 
 
 def lists(tree: Tree, base: PurePosixPath) -> list[str]:

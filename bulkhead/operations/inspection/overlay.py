@@ -8,13 +8,15 @@ from pathlib import PurePosixPath
 
 from bulkhead.operations.inspection.description import Description, Line
 from bulkhead.operations.inspection.layout import Layout
-from bulkhead.operations.inspection.settings import Settings
 
 DIRECTORY = "overlay"
 MODULE = "bulkhead_settings"
 ENTRY = "bulkhead_entry"
 _FORCED = re.compile(
     r"""DJANGO_SETTINGS_MODULE["']\s*\]\s*=[^=]|(update|putenv)\([^)]*DJANGO_SETTINGS_MODULE"""
+)
+_EARLY = re.compile(
+    r"^(?![\s#])(?!.*lambda).*(\bsettings\.[A-Z]|django\.setup\(|getattr\(settings)", re.MULTILINE
 )
 
 _SETTINGS = '''\
@@ -82,7 +84,7 @@ class {name}:
 '''
 
 _ENTRY = '''\
-"""Entry points that use the overlay, although the project overwrites DJANGO_SETTINGS_MODULE."""
+"""Entry points that use the overlay, even if the project picks or reads its settings on import."""
 
 import os
 import pkgutil
@@ -102,16 +104,21 @@ def __getattr__(name):
 
 
 if __name__ == "__main__":
-    runpy.run_path(os.path.join(os.path.dirname(__file__), "manage.py"), run_name="__main__")
+{first}    runpy.run_path(os.path.join(os.path.dirname(__file__), "manage.py"), run_name="__main__")
 '''
 
 
-def write_settings(settings: Settings, module: str, description: Description) -> None:
+def decide(layout: Layout, module: str, found: Description) -> None:
     """`module`: the project's settings."""
+    _write_settings(layout, module, found)
+    _write_entry(layout, module.partition(".")[0] if "." in module else "", found)
+
+
+def _write_settings(layout: Layout, module: str, description: Description) -> None:
     before, after = description.preparations, description.statements
-    if settings.configuration:
+    if configuration := description.settings.get("DJANGO_CONFIGURATION"):
         before = [*before, _CONFIGURATIONS_BEFORE.format(module=module)]
-        after = [_CONFIGURATIONS_AFTER.format(name=settings.configuration), *after]
+        after = [_CONFIGURATIONS_AFTER.format(name=configuration.value), *after]
     names = dict.fromkeys(["settings", "conf", module.rpartition(".")[2]])
     text = _SETTINGS.format(
         managed="".join(f'    "{name}": {value},\n' for name, value in description.managed.items()),
@@ -121,26 +128,34 @@ def write_settings(settings: Settings, module: str, description: Description) ->
         after="".join(f"{statement}\n" for statement in after),
     )
     description.application["overlay"] = Line(DIRECTORY)
-    description.files[_path(settings.layout, MODULE)] = text.rstrip() + "\n"
+    description.files[_path(layout, MODULE)] = text.rstrip() + "\n"
 
 
-def write_entry(layout: Layout, description: Description) -> None:
-    """If the project would skip the overlay, its entry points and commands go through another module."""
+def _write_entry(layout: Layout, package: str, description: Description) -> None:
+    """If the project would skip the overlay, its entry points and commands go through another module.
+    `package` has the project's settings."""
     application = description.application
     entries = {kind: application[kind].value for kind in ("wsgi", "asgi", "celery") if kind in application}
     modules = [entry.partition(":")[0] for entry in entries.values()]
     modules += [*(module.partition(".")[0] for module in modules), "manage"]
     paths = dict.fromkeys(layout.tree.find(module, layout.bases) for module in modules)
     forcing = [str(path) for path in paths if path and _FORCED.search(layout.tree.text(path))]
+    # Such a package would read the settings while the overlay is still importing it.
+    if package and (initial := layout.tree.find(package, layout.bases)):
+        imported = re.findall(rf"from (?:{package})?\.(\w+) import", layout.tree.text(initial))
+        for path in (initial, *(initial.with_name(f"{name}.py") for name in imported)):
+            forcing += [str(path)] if _EARLY.search(layout.tree.text(path)) else []
     if not forcing:
         return
     replaced = {entry: f"{ENTRY}:{kind}" for kind, entry in entries.items()}
     replaced[layout.manage[1]] = layout.manage[1].replace("manage.py", f"{ENTRY}.py")
     for name, line in application.items():
         application[name] = Line(_with_replaced(line.value, replaced), line.note, line.is_open)
-    description.files[_path(layout, ENTRY)] = _ENTRY.format(entries=repr(entries).replace("'", '"'))
+    description.files[_path(layout, ENTRY)] = _ENTRY.format(
+        entries=repr(entries).replace("'", '"'), first=f"    import {package}\n\n" if package else ""
+    )
     description.remark(
-        f"{', '.join(forcing)} would skip the overlay, so everything starts through {ENTRY}.py. "
+        f"{', '.join(dict.fromkeys(forcing))} would skip the overlay, so everything starts through {ENTRY}.py. "
         "Use it instead of manage.py with `bulkhead app.run`."
     )
 

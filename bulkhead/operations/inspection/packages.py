@@ -24,10 +24,9 @@ NEEDED: dict[str, tuple[str, str]] = {
 PYTHONS = ("3.13", "3.14", "3.12", "3.11")  # Debian's first
 
 
-def decide(layout: Layout, description: Description) -> set[str]:
-    """Returns the names of the packages."""
-    python = _python(layout, description)
-    text = _listed(layout, python, description).lower().replace("_", "-")
+def decide(layout: Layout, found: Description) -> None:
+    python = _python(layout, found)
+    text = _listed(layout, python, found).lower().replace("_", "-")
     names = set(re.findall(r"""(?:^|["'])([a-z0-9][a-z0-9.-]*)""", text, re.MULTILINE))
     needed = [NEEDED[name] for name in sorted(names & NEEDED.keys())]
     hosts = [package for entry in needed for package in entry[0].split()]
@@ -35,8 +34,8 @@ def decide(layout: Layout, description: Description) -> set[str]:
     if layout.is_untranslated:
         builder.append("gettext")
     for field, packages in (("packages", hosts), ("build_packages", builder)):
-        description.application |= {field: Line([*dict.fromkeys(packages)])} if packages else {}
-    return names
+        found.application |= {field: Line([*dict.fromkeys(packages)])} if packages else {}
+    found.packages = names
 
 
 def _listed(layout: Layout, python: str, description: Description) -> str:

@@ -54,12 +54,12 @@ HUEY.pop("url", None)""",
 }
 
 
-def decide(settings: Settings, packages: set[str], description: Description) -> None:
-    used = [name for name in _USES if _uses_redis(settings, name, packages, description)]
+def decide(settings: Settings, description: Description) -> None:
+    used = [name for name in _USES if _uses_redis(settings, name, description)]
     # Jobs first: a variable that both read must not lead to the database that the cache clears.
     for name in sorted(used, key=lambda name: _USES[name][0] == CACHE):
         url, statement = _USES[name]
-        description.statements.append(f"{statement}\n")
+        description.state(f"{statement}\n")
         _provide(url, description)
         for variable in settings.variables(name):
             if _URL.fullmatch(variable.name) and variable.name not in PROVIDED:
@@ -77,18 +77,18 @@ def _provide(url: str, description: Description) -> None:
         description.application["cache"] = Line(True, "needs hosts in the group caches; the lab adds them")
 
 
-def _uses_redis(settings: Settings, name: str, packages: set[str], description: Description) -> bool:
+def _uses_redis(settings: Settings, name: str, description: Description) -> bool:
     texts = " ".join(settings.texts(name)).lower()
     is_named = re.search("redis|valkey", texts) or any(
         _URL.fullmatch(variable.name) and variable.is_required for variable in settings.variables(name)
     )
     if name == "CHANNEL_LAYERS" and "inmemory" in texts and not is_named:
-        if "channels-redis" not in packages:
+        if "channels-redis" not in description.packages:
             description.remark(
                 "InMemoryChannelLayer reaches no other process. Add channels-redis to the packages, "
                 "and run app.inspect again."
             )
-        return "channels-redis" in packages
+        return "channels-redis" in description.packages
     if name == "HUEY":
         values = [statement.value for statement in settings.current(name) if not statement.adds]
         if any(isinstance(value, ast.Call) and ast.unparse(value.func) != "dict" for value in values):
@@ -111,7 +111,7 @@ def _broker(settings: Settings, description: Description) -> None:
     texts = [*(text for name in _BROKERS for text in settings.texts(name)), *(one.name for one in variables)]
     if re.search("redis|valkey", " ".join(texts), re.IGNORECASE):
         description.remark("Celery uses the cluster's RabbitMQ instead of Redis (docs/workers.md).")
-        description.statements.append(
+        description.state(
             'CELERY_BROKER_URL = os.environ["CELERY_BROKER_URL"]\n'
             'for _name in ("BROKER_USE_SSL", "BROKER_TRANSPORT", "BROKER_TRANSPORT_OPTIONS"):\n'
             "    globals().pop(_name, None)\n"

@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from bulkhead.operations.inspection.commands import Command
+from bulkhead.operations.inspection.commands import Command, of_project
 from bulkhead.operations.inspection.description import Description, Line
 from bulkhead.operations.inspection.environment import constant
 from bulkhead.operations.inspection.layout import ASIDE, Layout
@@ -28,33 +28,30 @@ _WORKERS = {"rqworker", "rqworker-pool", "db_worker", "rundramatiq", "runworker"
 _IN_REQUEST = 'HUEY["immediate"] = True  # its queue is a file of one host, so tasks run in the request\n'
 
 
-def decide(settings: Settings, commands: Sequence[Command], description: Description) -> None:
+def decide(settings: Settings, found: Description) -> None:
     layout = settings.layout
+    commands = of_project(layout)
     running: dict[str, dict[str, Any]] = {}
     celery = [command for command in commands if command.is_celery]
     if application := next(_applications(layout), None):
-        description.application["celery"] = Line(application)
-        description.application["queues"] = Line(
-            {name: {} for name in _queues(settings, celery, description)}
-        )
+        found.application["celery"] = Line(application)
+        found.application["queues"] = Line({name: {} for name in _queues(settings, celery, found)})
         if beat := _beat(settings, application, celery):
             running["beat"] = {"command": beat, "single": True}
     elif celery:
-        description.remark(
-            f"No Celery application was found. Set `celery` and `queues` for: {celery[0].text}"
-        )
+        found.remark(f"No Celery application was found. Set `celery` and `queues` for: {celery[0].text}")
     in_request = any(re.search(r"(Sqlite|File)Huey$", text) for text in settings.texts("HUEY"))
     if in_request:
-        description.statements.append(_IN_REQUEST)
-    for name, words in _processes(settings, commands, description):
+        found.state(_IN_REQUEST)
+    for name, words in _processes(settings, commands, found):
         is_known = any(words == process["command"] for process in running.values())
         if not is_known and not (in_request and "run_huey" in words):
             while name in running:
                 name = f"{name[:29]}_{len(running)}"
             running[name] = {"command": words} | ({} if _WORKERS.intersection(words) else {"single": True})
     if running:
-        description.application["processes"] = Line(running, "with `single`, one runs in the whole cluster")
-    description.application["migrate"] = Line(_migrate(settings, commands, description))
+        found.application["processes"] = Line(running, "with `single`, one runs in the whole cluster")
+    found.application["migrate"] = Line(_migrate(settings, commands, found))
 
 
 def _processes(

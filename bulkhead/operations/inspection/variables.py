@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from bulkhead.config.ansible_values import is_secret
 from bulkhead.config.derived_settings import PROVIDED
 from bulkhead.node.release.settings_check import is_own_key
+from bulkhead.operations.inspection import redis
 from bulkhead.operations.inspection.description import Description, Line
 from bulkhead.operations.inspection.environment import Variable, constant
 from bulkhead.operations.inspection.settings import Part, Settings, in_production
@@ -27,26 +28,32 @@ _EMPTY = {"int": "0", "float": "0", "bool": "False", "json": "{}"}
 _RANDOM = "random, unless you put a value into secrets.yml"
 
 
-def manage(settings: Settings, description: Description) -> None:
-    """DEBUG, SECRET_KEY and ALLOWED_HOSTS come from the overlay, whatever the project does."""
+def secret_key(settings: Settings, found: Description) -> None:
+    """The secret has the name that the project reads, if there is one."""
     own = settings.direct(ast.Name("SECRET_KEY"))
     names = [own.name] if own and re.search("(SECRET|KEY)$", own.name) else []
     names += [one.name for one in settings.variables("SECRET_KEY") if one.name.endswith("SECRET_KEY")]
     name = next(iter(names), "SECRET_KEY")
-    description.secrets[name] = Line(None)
-    description.managed |= {"DEBUG": "False", "SECRET_KEY": f'os.environ["{name}"]'}
+    found.secrets[name] = Line(None)
+    found.managed["SECRET_KEY"] = f'os.environ["{name}"]'
+
+
+def debug(settings: Settings, found: Description) -> None:
+    found.managed["DEBUG"] = "False"
     for variable in settings.variables("DEBUG"):
         if variable.is_required:
-            description.settings[variable.name] = Line("0")
+            found.settings[variable.name] = Line("0")
 
+
+def hosts(settings: Settings, found: Description) -> None:
     text = " ".join({ast.unparse(part.statement.value) for part in settings.parts_of("ALLOWED_HOSTS")})
     for variable in settings.variables("ALLOWED_HOSTS"):
         if re.search("HOST|DOMAIN|SITE|URL", variable.name):
-            description.varying[variable.name] = Line(_hosts(variable, text))
-    names = [name for name, line in description.varying.items() if line.value == _HOSTS]
-    name = next(iter(names), "PUBLIC_HOSTS" if "ALLOWED_HOSTS" in description.varying else "ALLOWED_HOSTS")
-    description.varying[name] = Line(_HOSTS)
-    description.statements.append(f'ALLOWED_HOSTS = os.environ["{name}"].split(",")\n')
+            found.varying[variable.name] = Line(_hosts(variable, text))
+    names = [name for name, line in found.varying.items() if line.value == _HOSTS]
+    name = next(iter(names), "PUBLIC_HOSTS" if "ALLOWED_HOSTS" in found.varying else "ALLOWED_HOSTS")
+    found.varying[name] = Line(_HOSTS)
+    found.state(f'ALLOWED_HOSTS = os.environ["{name}"].split(",")\n')
 
 
 def _hosts(variable: Variable, text: str) -> str:
@@ -58,6 +65,11 @@ def _hosts(variable: Variable, text: str) -> str:
     if re.search(r"split\((['\"] ['\"])?\)", text):
         return "{{ public_hosts | join(' ') }}"
     return _HOSTS if re.search("HOSTS|DOMAINS|NAMES", variable.name) or "split" in text else _FIRST
+
+
+def services(settings: Settings, found: Description) -> None:
+    """The cache, the job queues and Celery's broker."""
+    redis.decide(settings, found)
 
 
 def keys(settings: Settings, description: Description) -> None:
@@ -73,20 +85,34 @@ def keys(settings: Settings, description: Description) -> None:
                 description.managed[name] = f'os.environ["{secret}"]'
 
 
-def site(settings: Settings, description: Description) -> None:
+def site(settings: Settings, found: Description) -> None:
     """The site's own address, if it would be localhost."""
     for variable in _unconditional(settings):
         here = _HERE.fullmatch(variable.default) if isinstance(variable.default, str) else None
-        if here and _SITE.fullmatch(variable.name) and variable.name not in description.names():
+        if here and _SITE.fullmatch(variable.name) and variable.name not in found.names():
             value = f"{'https://' if here[1] else ''}{_FIRST}{here[4]}"
-            description.varying[variable.name] = Line(value, "a guess from its name")
+            found.varying[variable.name] = Line(value, "a guess from its name")
 
 
-def required(settings: Settings, description: Description) -> None:
+def required(settings: Settings, found: Description) -> None:
     """Other variables without which the settings do not load."""
     variables = list(_unconditional(settings))
     optional = {variable.name for variable in variables if not variable.is_required}
-    for variable in [*(one for one in variables if one.name not in optional), *_insisted_on(settings)]:
+    _provide((variable for variable in variables if variable.name not in optional), found)
+
+
+def refusals(settings: Settings, found: Description) -> None:
+    """Variables without which the settings raise an error: `if not X: raise ImproperlyConfigured`."""
+    for refusal in settings.refusals:
+        match refusal.value if in_production(refusal.tests) else None:
+            case ast.UnaryOp(op=ast.Not(), operand=value) | ast.Compare(left=value, ops=[ast.Is()]):
+                variable = settings.direct(value, refusal._replace(tests=()))
+                if variable and not variable.default:
+                    _provide([variable], found)
+
+
+def _provide(variables: Iterable[Variable], description: Description) -> None:
+    for variable in variables:
         name = variable.name
         if name in PROVIDED or name in description.names():
             continue
@@ -101,16 +127,6 @@ def required(settings: Settings, description: Description) -> None:
             description.varying[name] = Line(_hosts(variable, ""))
         else:
             description.settings[name] = Line(_EMPTY.get(variable.kind, ""), "the settings need a value")
-
-
-def _insisted_on(settings: Settings) -> Iterator[Variable]:
-    """`if not X: raise ImproperlyConfigured`."""
-    for refusal in settings.refusals:
-        match refusal.value if in_production(refusal.tests) else None:
-            case ast.UnaryOp(op=ast.Not(), operand=value) | ast.Compare(left=value, ops=[ast.Is()]):
-                variable = settings.direct(value, refusal._replace(tests=()))
-                if variable and not variable.default:
-                    yield variable
 
 
 def _unconditional(settings: Settings) -> Iterator[Variable]:

@@ -61,7 +61,9 @@ def cluster() -> list[dict[str, Any]]:
     """The members, as the first one that answers sees them."""
     for member in MEMBERS:
         try:
-            done = testinfra.get_host(f"ansible://{member}").run("sudo timeout 20 patronictl list --format json")
+            done = testinfra.get_host(f"ansible://{member}").run(
+                "sudo timeout 20 patronictl list --format json"
+            )
         except RuntimeError:  # the host is off
             continue
         if done.rc == 0:
