@@ -15,7 +15,7 @@ from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.own_settings import Settings as OwnSettings
 from bulkhead.config.own_settings import converged_fields, differing
 from bulkhead.config.problem import listed
-from bulkhead.errors import RefusedError
+from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.service_environment import digests
 from bulkhead.operations.deploy import environment, facts, migrations, resume
 from bulkhead.operations.deploy.build import find_or_build
@@ -158,7 +158,13 @@ def prepare(
         )
         now = facts.settled(inventory, connections, application)
         operations = resume.read(inventory, connections)
-    own_settings = evaluated.result()
+    try:
+        own_settings = evaluated.result()
+    except SettingsError as error:
+        if not is_rollback:
+            raise
+        say(f"WARNING: the hosts keep the secrets that they have. {error.message}")
+        own_settings = {host: {"secrets": {}} for host in now.nodes}
     last = history.left_by(operations)
     options = dict(request.options or {})
     operation = request.operation
