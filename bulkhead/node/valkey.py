@@ -83,7 +83,7 @@ class Valkey:
             raise SilentError(f"Valkey does not answer: {error}") from None
 
     def look(self) -> Seen:
-        text = self.call("INFO", "server", "replication", "memory")
+        text = self.call("INFO", "server", "replication", "memory", "keyspace")
         return Seen(dict(line.split(":", 1) for line in text.splitlines() if ":" in line))
 
 

@@ -32,9 +32,9 @@ def test_a_full_memory_refuses_writes_and_evicts_no_job() -> None:
 
 
 def test_jobs_survive_a_crash_of_all_members_and_the_cache_does_not() -> None:
-    ask(f"cache.set('stale', 1), {JOBS}.rpush('waiting', 'job')")
+    ask(f"cache.set('stale', 1), {JOBS}.rpush('urgent', 'job')")
     for member in MEMBERS:
-        written = "grep -rl waiting /var/lib/valkey/appendonlydir | wc -l"
+        written = "grep -rl urgent /var/lib/valkey/appendonlydir | wc -l"
         wait_until(
             lambda member=member, written=written: on_node(member, written) != "0", 20, "it is on disk"
         )
@@ -47,4 +47,4 @@ def test_jobs_survive_a_crash_of_all_members_and_the_cache_does_not() -> None:
     for member in MEMBERS:
         on_node(member, "systemctl start --no-block valkey-server")
     wait_until_whole()
-    assert ask(f"cache.get('stale'), {JOBS}.lpop('waiting')") == "(None, 'job')"
+    assert ask(f"cache.get('stale'), {JOBS}.lpop('urgent')") == "(None, 'job')"
