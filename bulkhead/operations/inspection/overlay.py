@@ -155,8 +155,8 @@ def _write_entry(layout: Layout, package: str, description: Description) -> None
         entries=repr(entries).replace("'", '"'), first=f"    import {package}\n\n" if package else ""
     )
     description.remark(
-        f"{', '.join(dict.fromkeys(forcing))} would skip the overlay, so everything starts through {ENTRY}.py. "
-        "Use it instead of manage.py with `bulkhead app.run`."
+        f"{', '.join(dict.fromkeys(forcing))} would skip the overlay, so everything starts through "
+        f"{ENTRY}.py. Use it instead of manage.py with `bulkhead app.run`."
     )
 
 
