@@ -126,11 +126,11 @@ def ask(command: str) -> str:
 
 def wait_until_empty() -> None:
     for _ in range(300):
-        told = ask("show table uploads")
-        if "conn_cur=" not in told.replace("conn_cur=0", ""):
+        table = ask("show table uploads")
+        if "conn_cur=" not in table.replace("conn_cur=0", ""):
             return
         time.sleep(0.1)  # poll interval
-    raise AssertionError(told)
+    raise AssertionError(table)
 
 
 Path("/run/request-queue").mkdir()

@@ -99,7 +99,7 @@ def _required(
     wanted: list[Wanted], packages: Mapping[str, list[Package]], python: str | None
 ) -> list[Package]:
     """The wanted packages and all that they require."""
-    waiting = [each for each in wanted if _is_wanted(each, python, frozenset())]
+    waiting = [package for package in wanted if _is_wanted(package, python, frozenset())]
     extras: dict[str, frozenset[str]] = {}
     chosen: dict[str, list[Package]] = {}
     while waiting:

@@ -124,7 +124,7 @@ def _scripts(layout: Layout, place: PurePosixPath) -> list[str]:
 def _node(layout: Layout, place: PurePosixPath) -> str:
     """The major version that it asks for."""
     places = (place, *place.parents)
-    texts = [layout.tree.text(each / name) for each in places for name in (".nvmrc", ".node-version")]
+    texts = [layout.tree.text(path / name) for path in places for name in (".nvmrc", ".node-version")]
     engines = _manifest(layout, place).get("engines")
     wanted = str(engines.get("node", "")) if isinstance(engines, dict) else ""
     if lowest := re.fullmatch(r">=? ?v?(\d+)[\d.x]*", wanted.strip()):

@@ -77,7 +77,7 @@ def _processes(
         elif command.name != "web":
             words = [*settings.layout.manage, *arguments] if arguments else command.words
             started.add(task)
-            variables = [each for each in command.variables if not each.startswith("DJANGO_SETTINGS_MODULE=")]
+            variables = [text for text in command.variables if not text.startswith("DJANGO_SETTINGS_MODULE=")]
             words = [word for word in words if not word.startswith("--settings=")]
             yield _identifier(command.name or task), ["env", *variables, *words] if variables else words
     for arguments in _implied(settings):

@@ -66,7 +66,7 @@
 - name: Write the environment of each release
   ansible.builtin.command:
     cmd: /usr/local/lib/bulkhead/release settings
-  changed_when: false
+  changed_when: false # derived, see above
 
 # Before the services: systemd starts none of them while a writable directory is missing.
 - name: Create the application's writable directories
