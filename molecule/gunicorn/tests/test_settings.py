@@ -16,6 +16,7 @@ from bulkhead.status.judge import Judge
 from tests.scenario import converge, only_long
 
 testinfra_hosts = ["local://"]
+pytestmark = only_long
 
 
 def described(cluster: Cluster, source: str, token: str, fields: Any = None, **environment: str) -> Inventory:
@@ -81,7 +82,6 @@ def test_a_rollback_restores_the_settings_and_keeps_the_secrets(
     assert hints(cluster, described(cluster, "first", "x", {"packages": ["jq"]})) == ["bulkhead converge"]
 
 
-@only_long
 @pytest.mark.usefixtures("serving")
 def test_settings_that_break_the_current_release_are_taken_back(cluster: Cluster) -> None:
     run(cluster, described(cluster, "first", "token", GREETING="good"))
@@ -90,7 +90,6 @@ def test_settings_that_break_the_current_release_are_taken_back(cluster: Cluster
     assert values(cluster, "GREETING") == ["good"]
 
 
-@only_long
 @pytest.mark.usefixtures("serving")
 def test_a_converge_applies_the_inventory_to_the_current_release(cluster: Cluster) -> None:
     run(cluster, described(cluster, "first", "token", GREETING="deployed"))
