@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import ast
 import re
+from typing import NamedTuple
 
 from bulkhead.config.derived_settings import PROVIDED
 from bulkhead.operations.inspection.description import Description, Line
 from bulkhead.operations.inspection.environment import constant
-from bulkhead.operations.inspection.settings import Settings
+from bulkhead.operations.inspection.settings import Settings, Statement
 
 _FIELDS = ("HOST", "PORT", "NAME", "USER", "PASSWORD")
 _URL = re.compile(r"(?!.*(REPLICA|READ|SLAVE|TEST)).*(URL|URI|DSN)")
@@ -32,6 +33,14 @@ DATABASES["default"] = {{
 if "DATABASE_POOLING" in os.environ:
     DATABASES["default"]["DISABLE_SERVER_SIDE_CURSORS"] = True
 """
+
+
+class Connection(NamedTuple):
+    """Released with 0.2.0, and kept for code that imports it."""
+
+    aliases: dict[str, str]
+    engine: dict[str, str]
+    at: Statement
 
 
 def decide(settings: Settings, found: Description) -> None:
