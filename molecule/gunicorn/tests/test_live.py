@@ -81,13 +81,6 @@ def test_idle_websockets_leave_the_places_to_requests(cluster: Cluster) -> None:
         assert all(each.ask("x").endswith(" x") for each in opened)
 
 
-@only_long
-@pytest.mark.usefixtures("serving")
-def test_a_request_that_sends_nothing_ends(cluster: Cluster) -> None:
-    assert " 504 " in cluster.get("/live/slow?seconds=600", LIVE).stdout
-    assert cluster.get("/live/", LIVE).stdout.endswith("hello\n")
-
-
 @pytest.mark.usefixtures("serving")
 def test_the_application_sees_the_client(cluster: Cluster) -> None:
     response = cluster.ask("/live/who", 8003, "--header 'X-Forwarded-For: 192.0.2.7'")
@@ -117,3 +110,11 @@ def test_too_many_streams_do_not_affect_pages(cluster: Cluster) -> None:
         refused = cluster.ask("/live/events?seconds=1", 8003, "--header 'Accept: text/event-stream'")
         assert "x-bulkhead-reason: streams_full" in refused.stdout.lower()
         assert cluster.get("/live/", LIVE).stdout.endswith("hello\n")
+
+
+@only_long
+@pytest.mark.usefixtures("serving")
+def test_a_request_that_sends_nothing_ends(cluster: Cluster) -> None:
+    """Last in this file, because the hung request keeps a slot until its process is replaced."""
+    assert " 504 " in cluster.get("/live/slow?seconds=600", LIVE).stdout
+    assert cluster.get("/live/", LIVE).stdout.endswith("hello\n")
