@@ -56,6 +56,10 @@
 - name: Load balancers
   ansible.builtin.import_playbook: load_balancers.yml
 
+# After everything that they scrape, so that a new cluster raises no alerts. Optional.
+- name: Monitors
+  ansible.builtin.import_playbook: monitors.yml
+
 # Every host has the new logins now.
 - name: Old logins
   ansible.builtin.import_playbook: old_logins.yml

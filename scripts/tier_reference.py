@@ -11,7 +11,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bulkhead.config.places import FILES
-from bulkhead.config.tiers import TIERS, Port, Tier
+from bulkhead.config.tiers import NODE_METRICS, TIERS, Port, Tier
 
 DOCUMENT = FILES / "docs/inventory.md"
 BEGIN = "<!-- ports: written by scripts/tier_reference.py -->\n"
@@ -21,8 +21,10 @@ END = "<!-- end of ports -->\n"
 def table() -> str:
     rows = [["tier", "port", "purpose", "open to"], ["---"] * 4]
     for tier in TIERS.values():
-        ports = [_port_cells(port) for port in tier.ports] or [["none", "", ""]]
+        own = [port for port in tier.all_ports if port.first != NODE_METRICS.port]
+        ports = [_port_cells(port) for port in own] or [["none", "", ""]]
         rows += [["" if index else _tier_cell(tier), *cells] for index, cells in enumerate(ports)]
+    rows.append(["every host", f"{NODE_METRICS.port}/tcp", "metrics (node)", "`monitors`"])
     return "".join(f"| {' | '.join(row)} |\n" for row in rows)
 
 

@@ -105,7 +105,7 @@ def openings(cloud: Cloud) -> tuple[Opening, ...]:
         accepted.append(Opening(group, "icmp", 3, 4, (EVERYONE,), "path MTU discovery"))
         accepted += [
             Opening(group, port.protocol, port.first, port.last or port.first, sources, port.purpose)
-            for port in TIERS[group].ports
+            for port in TIERS[group].all_ports
             if (sources := tuple(source for source in port.sources if source in cloud.groups))
         ]
     accepted += [

@@ -32,6 +32,19 @@ class Port:
 
 
 @dataclass(frozen=True)
+class Endpoint:
+    """Metrics that the monitors scrape from every host of a tier, over TLS."""
+
+    job: str  # the label in Prometheus
+    port: int
+    path: str = "/metrics"
+    parameters: tuple[tuple[str, str], ...] = ()  # of the URL
+    port_variable: str = ""  # overrides the port
+    feature: str = ""  # exists only if the application's description has this key
+    exporter: str = ""  # the Debian package and unit that role exporters installs for it
+
+
+@dataclass(frozen=True)
 class Tier:
     group: str  # the default name; the variable GROUP_group can rename it
     title: str  # of one host
@@ -52,7 +65,19 @@ class Tier:
     disks: Mapping[str, str] = field(default_factory=dict, hash=False)  # `status` watches: glob -> contents
     ports: tuple[Port, ...] = ()
     secrets: tuple[Secret, ...] = ()
+    metrics: tuple[Endpoint, ...] = ()  # besides NODE_METRICS
 
+    @property
+    def all_ports(self) -> tuple[Port, ...]:
+        """`ports`, and one entry for every port that the monitors scrape."""
+        jobs = {endpoint.port: endpoint.job for endpoint in reversed((NODE_METRICS, *self.metrics))}
+        scraped = (Port(port, ("monitors",), f"metrics ({job})") for port, job in sorted(jobs.items()))
+        return (*self.ports, *scraped)
+
+
+NODE_METRICS = Endpoint("node", 9100, exporter="prometheus-node-exporter")  # on every host
+PROMETHEUS = Endpoint("prometheus", 9090)
+ALERTMANAGER = Endpoint("alertmanager", 9093)
 
 _CLIENTS = ("app_servers", "workers")
 # Without the group `backups`, a builder has the repository.
@@ -85,6 +110,7 @@ _RECORDS = (
             Port(6379, _CLIENTS, "Valkey"),
         ),
         secrets=(Secret("haproxy_stats_password", "password", "HAProxy's statistics page and metrics"),),
+        metrics=(Endpoint("haproxy", 8404, port_variable="haproxy_statistics_port"),),
     ),
     Tier(
         group="app_servers",
@@ -139,6 +165,12 @@ _RECORDS = (
             Secret("postgres_application_password", "password", "the application's database role"),
             Secret("postgres_backup_key", "password", "encrypts the databases' backups", optional=True),
         ),
+        metrics=(
+            Endpoint("etcd", 2381),
+            Endpoint("patroni", 8008),
+            Endpoint("postgres", 9187, exporter="prometheus-postgres-exporter"),
+            Endpoint("pgbouncer", 9127, feature="pooling", exporter="prometheus-pgbouncer-exporter"),
+        ),
     ),
     Tier(
         group="brokers",
@@ -165,6 +197,15 @@ _RECORDS = (
             Secret("rabbitmq_erlang_cookie", "password", "connections between brokers and their tools"),
             Secret("rabbitmq_application_password", "password", "the application's user on the brokers"),
             Secret("rabbitmq_operator_password", "password", "the brokers' read-only user operator"),
+        ),
+        metrics=(
+            Endpoint("rabbitmq", 15691),
+            Endpoint(
+                "rabbitmq_queues",
+                15691,
+                "/metrics/detailed",
+                (("family", "queue_coarse_metrics"), ("family", "queue_consumer_count")),
+            ),
         ),
     ),
     Tier(
@@ -233,6 +274,17 @@ _RECORDS = (
         step=90,
         majority=True,
         ports=(Port(8406, ("load_balancers",), "owners of addresses", protocol="udp"),),
+    ),
+    Tier(
+        group="monitors",
+        title="monitor",
+        playbook="monitors",
+        step=110,
+        prefix="monitor",
+        units=("prometheus.service", "prometheus-alertmanager.service"),
+        disks={"/var/lib/prometheus": "metrics"},
+        ports=(Port(9094, ("monitors",), "Alertmanager's cluster"),),
+        metrics=(PROMETHEUS, ALERTMANAGER),
     ),
 )
 

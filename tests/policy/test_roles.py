@@ -64,8 +64,8 @@ def test_every_role_has_a_scenario(role: Path) -> None:
     covered = {path.parent.name for path in (ROOT / "molecule").glob("*/molecule.yml")}
     # These roles have no service. The scenario gunicorn tests the builder through its builds. The scenarios
     # gunicorn and celery test the release program through its switches. The scenario backups tests
-    # pgBackRest and fencing.
-    assert role.name in covered | {"builder", "release", "pgbackrest", "fencing"}
+    # pgBackRest and fencing, and the scenario monitors tests monitor and exporters.
+    assert role.name in covered | {"builder", "release", "pgbackrest", "fencing", "monitor", "exporters"}
 
 
 def test_templates_and_files_state_owner_and_mode(role: Path) -> None:

@@ -55,7 +55,7 @@ def test_released_tiers_keep_their_names_and_addresses_in_a_cloud() -> None:
 
 def test_ports_and_secrets_refer_to_tiers() -> None:
     for tier in TIERS.values():
-        assert {source for port in tier.ports for source in port.sources} <= TIERS.keys()
+        assert {source for port in tier.all_ports for source in port.sources} <= TIERS.keys()
         assert {secret.group for secret in tier.secrets} <= {"", tier.group}
 
 
