@@ -24,6 +24,7 @@ volumes.add_task(on.volumes, "show", default=True)  # `bulkhead volumes`
 
 namespace = Collection(
     on.status,
+    on.dashboard,
     on.queues,
     on.ledger,
     on.releases,
@@ -54,7 +55,7 @@ namespace = Collection(
 COMMANDS = {
     "Start": ("new", "app.inspect", "secrets", "check", "converge", "lab.up", "lab.down"),
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
-    "Look": ("status", "queues", "volumes", "releases", "ledger", "lb.invariants"),
+    "Look": ("status", "dashboard", "queues", "volumes", "releases", "ledger", "lb.invariants"),
     "Releases": ("deploy", "rollback", "app.run"),
     "Hosts": (
         "patch",

@@ -33,6 +33,20 @@ releases = _look(
 
 
 @operation(
+    port="Port on 127.0.0.1. Default: a free one.",
+    no_browser="Only print the URL.",
+    grafana="Write the pages as Grafana dashboards into this directory, and exit.",
+)
+def dashboard(
+    _context: Context, port: str | None = None, no_browser: bool = False, grafana: str | None = None
+) -> None:
+    """Open alerts and charts in a browser, through SSH."""
+    from bulkhead.dashboard.run import operate
+
+    operate(port=port, no_browser=no_browser, export_to=grafana)
+
+
+@operation(
     optional_operand="release",
     release="Id of a release that was built before. Without it, the working tree is built.",
     resume="Continue the deploy or rollback that was interrupted or held.",

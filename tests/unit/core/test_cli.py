@@ -27,7 +27,7 @@ def test_the_commands() -> None:
         "db.import", "db.restore", "db.drill", "db.copy",
         "recover", "db.promote", "patch", "host.add", "host.replace", "host.remove",
         "repos.move", "volumes.show", "volumes.evacuate", "volumes.confirm",
-        "volumes.backup", "volumes.restore", "volumes.drill",
+        "volumes.backup", "volumes.restore", "volumes.drill", "dashboard",
     }  # fmt: skip
 
 
