@@ -3,10 +3,10 @@ import shutil
 from collections.abc import Iterator
 
 import pytest
-from lab_operator import INVENTORY
-from load import Load
 
 from bulkhead.config import inventory
+from tests.lab_operator import INVENTORY
+from tests.load import Load
 from tests.sequence.site import Site
 
 

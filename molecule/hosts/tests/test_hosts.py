@@ -4,7 +4,14 @@ from functools import partial
 from unittest.mock import Mock
 
 import pytest
-from lab_operator import (
+
+from bulkhead.cluster.cloud import Plan, Provider
+from bulkhead.cluster.patroni import PSQL
+from bulkhead.config import inventory
+from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.operations.cloud import run as cloud
+from bulkhead.operations.machine import STARTED
+from tests.lab_operator import (
     RECOVERY_SECONDS,
     STATE,
     add_to_inventory,
@@ -18,14 +25,7 @@ from lab_operator import (
     on,
     take_backup,
 )
-from load import PAUSE_SECONDS, Load
-
-from bulkhead.cluster.cloud import Plan, Provider
-from bulkhead.cluster.patroni import PSQL
-from bulkhead.config import inventory
-from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations.cloud import run as cloud
-from bulkhead.operations.machine import STARTED
+from tests.load import PAUSE_SECONDS, Load
 from tests.packages import NEEDS_REBOOT, offer_upgrade
 from tests.scenario import wait_until
 

@@ -1,4 +1,4 @@
-"""What an operator does in these tests: edit the inventory, create and destroy machines, run commands."""
+"""What an operator does in a scenario: edit the inventory, create and destroy machines, run commands."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ COMMAND_SECONDS = 2400
 RECOVERY_SECONDS = 300
 STATE = Path(os.environ["BULKHEAD_STATE"])
 INVENTORY = STATE / "environment"  # a copy of the scenario's, which the tests edit
-LOG = STATE / "log/hosts.log"
+LOG = STATE / f"log/{STATE.name}.log"
 
 
 def run(*command: str, exit_code: int = 0) -> str:
@@ -98,7 +98,7 @@ def take_backup() -> None:
 
 
 def container(host: str) -> str:
-    return f"bulkhead-hosts-{host}"
+    return f"bulkhead-{STATE.name}-{host}"
 
 
 def destroy(*hosts: str) -> None:
