@@ -3,8 +3,18 @@
 - name: Exporters
   hosts: all:!localhost
   gather_facts: false
-  roles:
-    - role: exporters
+  tasks:
+    # Most hosts got theirs in an earlier play of site.yml.
+    - name: Give the host a certificate
+      ansible.builtin.include_role:
+        name: pki
+        apply: {tags: pki}
+      when: exporters_monitors | length > 0 and __pki_request is not defined
+      tags: pki
+
+    - name: Set up the exporters
+      ansible.builtin.import_role:
+        name: exporters
       tags: exporters
 
 - name: Monitors

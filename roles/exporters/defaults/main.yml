@@ -1,2 +1,15 @@
 ---
-{}
+# The hosts that may read the metrics. Without any, the role removes what it has installed.
+exporters_monitors: []
+
+# The exporters of this host, by Debian package. The tier records determine them.
+exporters_ports: {prometheus-node-exporter: 9100}
+
+exporters_address: "{{ node_address }}"
+
+# The statements with the most total time that a database host reports. Each one is four series.
+exporters_statements: 40
+
+# Directory of the node's key and certificates, and the group that can read the key (role pki).
+exporters_pki_directory: /etc/bulkhead/pki
+exporters_pki_group: bulkhead-pki

@@ -3,5 +3,33 @@ argument_specs:
   main:
     short_description: The exporters that the monitors scrape
     description:
-      - docs/monitoring.md describes it.
-    options: {}
+      - Installs Debian's exporters for the host, PostgreSQL and PgBouncer. They use TLS, and accept only the
+        certificates of the monitors.
+      - Removes the exporters that the host no longer needs, and Prometheus from a former monitor. It leaves packages
+        alone that it has not configured.
+    options:
+      exporters_monitors:
+        type: list
+        elements: dict
+        default: []
+        description: The monitors, each with its name and address. Without any, the host has no exporters.
+      exporters_ports:
+        type: dict
+        default: {prometheus-node-exporter: 9100}
+        description: The port of each exporter of this host, by Debian package.
+      exporters_address:
+        type: str
+        default: "{{ node_address }}"
+        description: Address on which the exporters listen.
+      exporters_statements:
+        type: int
+        default: 40
+        description: Number of SQL statements reported by total time. A quarter as many are added by mean time.
+      exporters_pki_directory:
+        type: str
+        default: /etc/bulkhead/pki
+        description: Directory with ca.crt, node.crt and node.key.
+      exporters_pki_group:
+        type: str
+        default: bulkhead-pki
+        description: Group that can read node.key.

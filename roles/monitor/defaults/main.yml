@@ -1,2 +1,30 @@
 ---
-{}
+# monitor_environment, monitor_members, monitor_jobs: required
+# monitor_haproxy_user, monitor_haproxy_password: required
+
+# Where notifications go, and the URL or password of each receiver (docs/monitoring.md).
+monitor_receivers: {}
+monitor_secrets: {}
+
+# An alert that keeps firing is sent again after this time.
+monitor_repeat_hours: 4
+
+# Your own rule files, relative to the project. An alert in them replaces Bulkhead's alert of the same name.
+monitor_rule_files: []
+monitor_disabled_alerts: []
+
+# The oldest metrics are deleted at whichever limit comes first.
+monitor_retention_days: 30
+monitor_retention_megabytes: 4096
+
+# Prometheus is killed and restarted above this, so that it cannot starve the other tiers of its host.
+monitor_memory_megabytes: "{{ 512 + 4 * monitor_jobs | map(attribute='targets') | map('length') | sum }}"
+
+# Further clients that may query Prometheus, such as Grafana: a name or address in the certificate of each.
+monitor_clients: []
+
+monitor_address: "{{ node_address }}"
+
+# Directory of the node's key and certificates, and the group that can read the key (role pki).
+monitor_pki_directory: /etc/bulkhead/pki
+monitor_pki_group: bulkhead-pki

@@ -1,2 +1,9 @@
 ---
-[]
+- name: Install
+  ansible.builtin.import_tasks: install.yml
+
+- name: Configure
+  ansible.builtin.import_tasks: configure.yml
+
+- name: Service
+  ansible.builtin.import_tasks: service.yml

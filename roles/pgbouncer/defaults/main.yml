@@ -17,6 +17,9 @@ pgbouncer_max_clients: 10000
 # A client that waits this long for a connection to PostgreSQL is disconnected. Shorter than a request may take.
 pgbouncer_queue_timeout_seconds: 20
 
+# Lets the local user prometheus read the statistics (role exporters).
+pgbouncer_monitored: false
+
 # Directory of the node's key and certificates, and the group that can read the key (role pki).
 pgbouncer_pki_directory: /etc/bulkhead/pki
 pgbouncer_pki_group: bulkhead-pki

@@ -51,6 +51,10 @@ argument_specs:
         type: int
         default: 20
         description: A client that waits this long for a connection to PostgreSQL is disconnected.
+      pgbouncer_monitored:
+        type: bool
+        default: false
+        description: Lets the exporter read the statistics through the local socket.
       pgbouncer_pki_directory:
         type: str
         default: /etc/bulkhead/pki

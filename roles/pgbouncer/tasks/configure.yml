@@ -13,6 +13,12 @@
         template: hba.conf.j2
         mode: "0644"
         notify: Reload PgBouncer
+      # PgBouncer must know the user, although the kernel authenticates it.
+      - path: /etc/pgbouncer/exporter.txt
+        content: |
+          "prometheus" ""
+        mode: "0644"
+        when: "{{ pgbouncer_monitored }}"
       - path: /etc/pgbouncer/pgbouncer.ini
         template: pgbouncer.ini.j2
         mode: "0644"

@@ -64,6 +64,7 @@ class Services:
             "request-queue": self.reload,
             "pgbackrest": self.reload,
             "pgbouncer": self.reload,
+            "prometheus-alertmanager": self.restart,  # its cluster reads the CAs only when it starts
             "restic-rest-server": self.restart,
             "valkey-server": self.reload_valkey,
             "patroni": self.reload_patroni,

@@ -25,6 +25,10 @@ postgres_extension_packages: {}
 # Libraries of such extensions that PostgreSQL must load at its start. A change restarts all members, one at a time.
 postgres_preloaded_libraries: []
 
+# Lets the local user prometheus log in, and loads pg_stat_statements (role exporters). A change restarts all members,
+# one at a time.
+postgres_monitored: false
+
 # Addresses of the PostgreSQL servers at the other end of `bulkhead db.import`. They may follow this cluster, as its
 # successors or for the way back. Members then write more WAL (wal_level: logical), and wait longer for a silent
 # sender (wal_receiver_timeout). The first address, and the removal of the last one, restart all members, one at a

@@ -93,6 +93,10 @@ argument_specs:
         elements: str
         default: []
         description: Further libraries for shared_preload_libraries. A change restarts all members, one at a time.
+      postgres_monitored:
+        type: bool
+        default: false
+        description: Lets the exporter log in, and loads pg_stat_statements. A change restarts all members.
       postgres_import_peers:
         type: list
         elements: str

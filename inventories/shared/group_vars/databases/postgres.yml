@@ -6,6 +6,7 @@ postgres_etcd_user: patroni{{ login_suffix }}
 postgres_etcd_password: "{{ etcd_patroni_password }}"
 postgres_rest_password: "{{ patroni_rest_password }}"
 postgres_memory_megabytes: "{{ node_memory_megabytes }}"
+postgres_monitored: "{{ groups | tier_hosts(group='monitors') | length > 0 }}"
 
 # Only with backups (role pgbackrest).
 postgres_archive_command: >-
@@ -14,10 +15,11 @@ postgres_archive_command: >-
      if pgbackrest_key and (pgbackrest_hosts or pgbackrest_s3) else '' }}
 
 # PgBouncer needs fewer connections than its clients. This limit stays the same when it is turned on or off, because the
-# application's servers switch only after the databases.
+# application's servers switch only after the databases. The exporter may have 5 connections.
 postgres_max_connections: >-
-  {{ [postgres_databases | map(attribute='connections') | sum,
-      __postgres_clients.total if application.pooling | default('', true) else 0] | max
+  {{ ([postgres_databases | map(attribute='connections') | sum,
+       __postgres_clients.total if application.pooling | default('', true) else 0] | max
+      + (5 if postgres_monitored else 0))
      | connection_limit(node_memory_megabytes, postgres_reserved_connections | default(8)) }}
 
 # As many connections as the application's pools and queues can hold at their worst moment. Migrations run before that

@@ -1,0 +1,20 @@
+"""What the monitors scrape, from the tier records. Ansible and `bulkhead status` both use it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from bulkhead.config.tiers import NODE_METRICS, TIERS, Endpoint
+
+RECEIVERS, SECRETS = "monitor_receivers", "monitor_secrets"  # variables of role monitor
+HEARTBEAT = "heartbeat"  # the kind of receiver
+
+
+def endpoints_of(groups: Iterable[str], application: Mapping[str, Any]) -> list[Endpoint]:
+    """The endpoints of a host that is in these tiers."""
+    endpoints = (endpoint for group in groups for endpoint in TIERS[group].metrics)
+    return [
+        NODE_METRICS,
+        *(endpoint for endpoint in endpoints if not endpoint.feature or application.get(endpoint.feature)),
+    ]

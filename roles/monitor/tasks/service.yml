@@ -1,0 +1,26 @@
+---
+- name: Apply changes
+  ansible.builtin.meta: flush_handlers
+
+- name: Start Prometheus and Alertmanager
+  bulkhead_service:
+    name: "{{ item }}"
+    enabled: true
+    state: started
+  loop: [prometheus-alertmanager.service, prometheus.service]
+  when: not __monitor_bare
+
+# Prometheus replays its write-ahead log first, which can take minutes.
+- name: Wait until both are ready
+  ansible.builtin.uri:
+    url: https://{{ monitor_address | host_and_port(item) }}/-/ready
+    ca_path: "{{ __monitor_client_tls.ca_file }}"
+    client_cert: "{{ __monitor_client_tls.cert_file }}"
+    client_key: "{{ __monitor_client_tls.key_file }}"
+    use_proxy: false
+  loop: [9093, 9090]
+  register: __monitor_ready
+  until: __monitor_ready.status == 200
+  retries: 180
+  delay: 1
+  when: not ansible_check_mode
