@@ -282,3 +282,30 @@
           {{ [playbook_dir ~ '/wait-for-ssh']
              + lab_hosts | zip(lab_hosts | map('extract', hostvars, 'ansible_host')) | map('join', '=') }}
       changed_when: false
+
+    # Not with a module, because this run started before the SSH settings of the nodes existed.
+    - name: Start a receiver for the monitors' notifications
+      ansible.builtin.command:
+        argv:
+          - ssh
+          - -F
+          - "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}/ssh_config"
+          - "{{ item }}"
+          - sudo sh -e
+        stdin: |
+          systemctl --quiet is-active lab-webhook && exit
+          cat >/usr/local/sbin/lab-webhook <<'END'
+          {{ lookup('ansible.builtin.file', 'webhook') }}
+          END
+          cat >/etc/systemd/system/lab-webhook.service <<'END'
+          [Service]
+          ExecStart=/usr/bin/python3 -Iu /usr/local/sbin/lab-webhook
+          User=nobody
+          [Install]
+          WantedBy=multi-user.target
+          END
+          systemctl --quiet enable --now lab-webhook
+          echo started
+      loop: "{{ groups['monitors'] | default([]) }}"
+      register: lab_webhook
+      changed_when: lab_webhook.stdout | length > 0

@@ -1,0 +1,8 @@
+---
+# Every tier but filers, with two monitors on hosts of other tiers. Tests notifications, alerts and the dashboard.
+scenario:
+  name: monitors
+verifier:
+  options:
+    # Shows the delay of each alert.
+    capture: "no"
