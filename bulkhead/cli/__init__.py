@@ -10,7 +10,7 @@ import gc
 
 from invoke.collection import Collection
 
-from bulkhead.cli import app, cloud, db, host, lb, project, restores, volume_backups
+from bulkhead.cli import app, cloud, db, host, lb, logs, project, restores, volume_backups
 from bulkhead.cli import operations as on
 
 # Most objects are modules, which live to the end. Searching them for garbage is a tenth of a short command.
@@ -24,6 +24,7 @@ volumes.add_task(on.volumes, "show", default=True)  # `bulkhead volumes`
 
 namespace = Collection(
     on.status,
+    logs.logs,
     on.dashboard,
     on.queues,
     on.ledger,
@@ -55,7 +56,7 @@ namespace = Collection(
 COMMANDS = {
     "Start": ("new", "app.inspect", "secrets", "check", "converge", "lab.up", "lab.down"),
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
-    "Look": ("status", "dashboard", "queues", "volumes", "releases", "ledger", "lb.invariants"),
+    "Look": ("status", "logs", "dashboard", "queues", "volumes", "releases", "ledger", "lb.invariants"),
     "Releases": ("deploy", "rollback", "app.run"),
     "Hosts": (
         "patch",

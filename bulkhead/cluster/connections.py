@@ -189,7 +189,13 @@ class Connections:
     ) -> dict[str, T | Error]:
         """Calls the function for all hosts in parallel. Returns the results by host name, in the given order.
         The result of a call that failed or took too long is an Error."""
-        return each(hosts, function, timeout_seconds=timeout_seconds, patience_seconds=patience_seconds)
+        return each(
+            hosts,
+            function,
+            timeout_seconds=timeout_seconds,
+            patience_seconds=patience_seconds,
+            is_connected=lambda name: name in self._open,
+        )
 
     def _failure(self, host: Host, command: str, result: Result) -> HostError:
         if "sudo:" in result.stderr and "password is required" in result.stderr:
@@ -291,9 +297,11 @@ def each(
     *,
     timeout_seconds: float | None = None,
     patience_seconds: float | None = None,
+    is_connected: Callable[[str], bool] = lambda _: False,
 ) -> dict[str, T | Error]:
-    """Calls `function` for every host in parallel, with one timeout for all. If more than a quarter are late,
-    this machine is the slow one, and they have until `patience_seconds`."""
+    """Calls `function` for every host in parallel, with one timeout for all. Late hosts have until
+    `patience_seconds` if one is connected, and so only busy, or if more than a quarter are late, because this
+    machine is then the slow one."""
     wanted = list(hosts)
     waiting: queue.SimpleQueue[Host] = queue.SimpleQueue()
     answers: queue.SimpleQueue[tuple[str, T | Exception]] = queue.SimpleQueue()
@@ -322,7 +330,8 @@ def each(
             left = None if limit is None else max(0.0, began + limit - time.monotonic())
             name, answer = answers.get(timeout=left)
         except queue.Empty:
-            if patience_seconds is None or limit == patience_seconds or 4 * len(got) >= 3 * len(wanted):
+            is_busy = any(is_connected(host.name) for host in wanted if host.name not in got)
+            if patience_seconds in (None, limit) or not (is_busy or 4 * len(got) < 3 * len(wanted)):
                 break
             limit = patience_seconds
             continue

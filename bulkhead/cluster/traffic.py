@@ -19,6 +19,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import Error
+from bulkhead.node.load_balancers.request_log import is_loss as is_loss
 
 LIMIT_LINES = 100_000  # per load balancer and reading; the next reading continues there
 READ_SECONDS = 30.0  # longer than the program's own limit
@@ -132,13 +133,6 @@ def request_of(balancer: str, line: Sequence[Any], ahead: float) -> Request:
     # Interned, because the same few names repeat in every line.
     names = sys.intern(pool), sys.intern(server)
     return Request(at - ahead, balancer, *names, status, milliseconds, is_loss(termination))
-
-
-def is_loss(termination: str) -> bool:
-    """Whether HAProxy's termination state means a loss on the server side: by the server or its timeout (S,
-    s), by HAProxy (P, R, I), or by an operator or a failed check (D, U, K). PR is a deliberate answer of
-    HAProxy."""
-    return termination[:1] in ("S", "s", "P", "R", "I", "D", "U", "K") and termination != "PR"
 
 
 def per_second(requests: Iterable[Request]) -> list[Second]:

@@ -20,16 +20,18 @@ class Address:
     wanted: str
     owners: tuple[str, ...]
     answer: Answer | None
+    late: bool = False  # a load balancer did not report its addresses in time
 
 
 def addresses(judge: Judge) -> tuple[Address, ...]:
     balancers = judge.reached("load_balancers")
     silent = [node.host for node in judge.nodes("load_balancers") if node.addresses is None]
+    late = judge.any_busy("load_balancers")
     rows = [_outside(judge, each) for each in judge.inventory.public if each.owner == CLOUD]
     for wanted in judge.inventory.virtual_addresses:
         owners = tuple(node.host for node in balancers if wanted.address in (node.addresses or ()))
         answer = judge.facts.answers.get(wanted.name)
-        rows.append(Address(wanted.name, wanted.address, wanted.kind, wanted.owner, owners, answer))
+        rows.append(Address(wanted.name, wanted.address, wanted.kind, wanted.owner, owners, answer, late))
         if len(owners) != 1:
             _not_one_owner(judge, wanted, owners, silent, answer)
         elif owners[0] != wanted.owner and _fit(judge, wanted.owner):
@@ -126,12 +128,12 @@ def load_balancers(judge: Judge) -> tuple[str, ...]:
             if not node.alive:
                 message = f"{node.host}: HAProxy is running but does not answer"
                 hint = judge.journal(node.host, "haproxy")
-                judge.report(Code.haproxy_unresponsive, node.host, message, hint)
+                judge.silent(node, "alive", message, hint, Code.haproxy_unresponsive)
             elif node.haproxy is None:
                 reason = node.unknown.get("haproxy", UNKNOWN)
                 message = f"{node.host}: HAProxy's runtime API does not answer: {reason}"
                 hint = judge.journal(node.host, "haproxy")
-                judge.report(Code.haproxy_api_unresponsive, node.host, message, hint)
+                judge.silent(node, "haproxy", message, hint, Code.haproxy_api_unresponsive)
         if node.given_up:
             message = f"{node.host} released {listed(node.given_up)}: it cannot hear the other load balancer"
             hint = judge.journal(node.host, "bulkhead-address-guard")

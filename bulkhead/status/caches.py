@@ -58,7 +58,7 @@ def _judge_primary(judge: Judge, nodes: list[Node]) -> None:
             f"the cache has {len(primaries)} primaries ({listed(primaries)}). Check again; if this persists:"
         )
         judge.report(Code.cache_split_brain, primaries, what, judge.journal(primaries[0], WATCH))
-    elif not primaries and known and not judge.any_busy("caches"):
+    elif not primaries and known and not judge.any_busy("caches", "cache"):
         blind = all(node.cache and node.cache.primary is None for node in known)
         code = Code.cache_no_primary_etcd if blind else Code.cache_no_primary
         why = ": no member can ask etcd" if blind else ""

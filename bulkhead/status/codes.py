@@ -68,6 +68,7 @@ class Code(Enum):
     endpoint_failing = CRITICAL, LB, "A request to a public address fails"
     haproxy_unresponsive = WARNING, LB, "HAProxy runs but fails its health check"
     haproxy_api_unresponsive = WARNING, LB, "HAProxy's runtime API does not respond"
+    traffic_unknown = NOTICE, LB, "A load balancer's meter does not report its requests"
     cloud_no_healthy_target = CRITICAL, LB, "The cloud's load balancer has no healthy target on a port"
     cloud_target_missing = WARNING, LB, "A load balancer is not registered with the cloud's, or is draining"
     cloud_target_unhealthy = WARNING, LB, "A load balancer does not pass the cloud's health checks"
@@ -76,6 +77,8 @@ class Code(Enum):
 
     pool_down = CRITICAL, APP, "A pool has no working server"
     pool_degraded = WARNING, APP, "A pool has fewer working servers than `min_healthy`"
+    pool_errors = CRITICAL, APP, "More than 2 % of a pool's requests fail, and at least 10 in 5 min"
+    path_failing = WARNING, APP, "Most requests for a path fail, and at least 10 in 5 min"
     pool_saturated = WARNING, APP, "All threads of a pool are in use, and requests wait"
     pool_release_outdated = WARNING, APP, "A pool does not run its host's current release"
     server_down = WARNING, APP, "A server fails its health checks in a pool"

@@ -31,6 +31,7 @@ class Database:
     leader: str | None
     paused: bool
     members: tuple[Member, ...]
+    late: bool = False  # the primary may be among the members that did not answer in time
 
 
 def writable(judge: Judge) -> list[str]:
@@ -55,10 +56,11 @@ def database(judge: Judge) -> Database | None:
         return None
     rows, nodes = nodes, [node for node in judge.members("databases") if not node.fenced] or nodes
     primaries = writable(judge)
+    late = not primaries and _primary_may_be_late(judge, nodes)
     if len(primaries) > 1:
         what = f"PostgreSQL has {len(primaries)} primaries: {' and '.join(primaries)}"
         judge.report(Code.postgres_split_brain, primaries, what, judge.patronictl(primaries[0]))
-    elif not primaries and not judge.any_busy("databases"):
+    elif not primaries and not late:
         _no_leader(judge, nodes)
     cluster = _cluster(nodes)
     members = {member.name: member for member in cluster.members} if cluster else {}
@@ -66,12 +68,27 @@ def database(judge: Judge) -> Database | None:
     if cluster is not None:
         _judge_members(judge, nodes, members, leader)
         _judge_cluster(judge, cluster, leader, nodes)
+    else:
+        for node in nodes:
+            if late and "patroni" in node.late:
+                judge.silent(node, "patroni", "", judge.journal(node.host, "patroni"))
     _judge_etcd(judge, nodes)
     return Database(
         leader=leader_of(judge),
         paused=cluster is not None and cluster.paused,
         members=tuple(_member(node, members.get(node.host), leader) for node in rows),
+        late=late,
     )
+
+
+def _primary_may_be_late(judge: Judge, nodes: list[Node]) -> bool:
+    """Whether a host is late, or the Patroni that the others take for the primary. Without etcd's quorum
+    Patroni hangs, which is no sign of load."""
+    late = {node.host for node in nodes if "patroni" in node.late}
+    views = [node.patroni.cluster for node in nodes if node.patroni]
+    named = {member.name for view in views for member in view.members if member.leads} if views else late
+    may_have_quorum = len(_etcd_members(nodes)) + sum("etcd" in node.late for node in nodes) > len(nodes) // 2
+    return judge.any_busy("databases") or (may_have_quorum and bool(late & named))
 
 
 def _awaits_promotion(judge: Judge) -> bool:
@@ -183,6 +200,8 @@ def _cluster(nodes: list[Node]) -> patroni.PostgresCluster | None:
 def _member(node: Node, member: patroni.Member | None, leader: patroni.Member | None) -> Member:
     if node.fenced:
         role, state = UNKNOWN, "fenced"
+    elif node.patroni is None and {"host", "patroni"} & node.late.keys():
+        role, state = (member.role if member else UNKNOWN), "unknown (late)"
     elif node.unreachable is not None:
         role, state = (member.role if member else UNKNOWN), "unreachable"
     elif node.patroni is None:
@@ -319,7 +338,7 @@ def _judge_etcd(judge: Judge, nodes: list[Node]) -> None:
             what = f"{node.host}: etcd is unhealthy: {_etcd_word(node)}"
             judge.silent(node, "etcd", what, judge.journal(node.host, "etcd"), Code.etcd_unhealthy)
     needed = len(nodes) // 2 + 1
-    if len(well) < needed and not judge.any_busy("databases"):
+    if len(well) < needed and not judge.any_busy("databases") and not _may_be_healthy(nodes, needed):
         judge.report(
             Code.etcd_no_quorum,
             judge.environment,
@@ -327,6 +346,12 @@ def _judge_etcd(judge: Judge, nodes: list[Node]) -> None:
             "PostgreSQL cannot fail over",
             "bring the database hosts back first",
         )
+
+
+def _may_be_healthy(nodes: list[Node], needed: int) -> bool:
+    """Whether late members would complete the quorum. One healthy member is evidence: its check needs one."""
+    healthy = len(_etcd_members(nodes))
+    return healthy > 0 and healthy + sum("etcd" in node.late for node in nodes) >= needed
 
 
 def _stopped(node: Node, service: str) -> bool:

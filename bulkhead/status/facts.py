@@ -43,7 +43,8 @@ from bulkhead.status import outside
 from bulkhead.status.outside import Answer
 
 HOSTS_TIMEOUT_SECONDS = 3.5
-# When many hosts are late, this machine is the slow one, and a late answer is better than a wrong one.
+# For a host that is connected but busy, and for all if many are late, because this machine is then the slow
+# one. A late answer is better than a wrong one.
 PATIENCE_SECONDS = 10.0
 # The probe's share of that time, without its start and the network.
 PATIENT_PROBE_SECONDS = 8.0
@@ -161,6 +162,7 @@ class Node:
     has_data: bool | None = None  # of PostgreSQL or etcd
     fenced: FencedHost | None = None  # then it counts as unreachable, whatever it reports
     updates: Updates | None = None
+    traffic: Mapping[str, Mapping[str, Any]] | None = None  # by pool; see Window.summary()
 
     @property
     def outdated(self) -> bool:
@@ -268,8 +270,7 @@ def _look(
     parts, services = parts_of(inventory, host)
     parts += extra_parts
     settings: dict[str, Any] = {"parts": parts, "services": services, "node_address": host.node_address}
-    if patient:
-        settings["limit_seconds"] = PATIENT_PROBE_SECONDS
+    settings["limit_seconds" if patient else "loaded_limit_seconds"] = PATIENT_PROBE_SECONDS
     secrets: dict[str, object] = {}
     settings["disks"] = disks.places(inventory, host)
     if mounted := disks.mounted_volumes(inventory, host):
@@ -373,6 +374,7 @@ def parse_node(name: str, raw: Mapping[str, Any]) -> Node:
         fence=part("fence", lambda reported: fence.parse(reported["record"])),
         has_data=part("fence", lambda reported: bool(reported["has_data"])),
         updates=part("updates", lambda report: Updates(**report)),
+        traffic=part("traffic", dict),
         version=raw["parts"].get("version"),
         unknown=unknown,
         late=dict(raw.get("late", {})),

@@ -133,9 +133,10 @@ class Judge:
         """Whether the host itself is late: that is a finding already, and says nothing about its services."""
         return not OF_THE_HOST.isdisjoint(node.late)
 
-    def any_busy(self, group: str) -> bool:
-        """Whether a host of the group is late, so that its services cannot be counted as missing."""
-        return any(map(self.busy, self.nodes(group)))
+    def any_busy(self, group: str, part: str = "") -> bool:
+        """Whether a host of the group, or this fact of it, is late, so that its services cannot be counted as
+        missing."""
+        return any(self.busy(node) or part in node.late for node in self.nodes(group))
 
     # --- hints ---
 
@@ -143,7 +144,7 @@ class Judge:
         return f"{ssh_command(self.inventory.host(host))} {command}"
 
     def journal(self, host: str, unit: str) -> str:
-        return self.on(host, f"sudo journalctl -n 50 -u {unit}")
+        return f"bulkhead logs {host} --unit {unit}"
 
     def patronictl(self, host: str, words: str = "list") -> str:
         return self.on(host, f"sudo patronictl {words}")

@@ -22,6 +22,7 @@ from bulkhead.status.hosts import Releases
 from bulkhead.status.judge import Finding
 from bulkhead.status.pools import INTERNAL, Pool
 from bulkhead.status.queues import Queue
+from bulkhead.status.traffic import PoolTraffic, outcome
 from bulkhead.status.units import byte_count, duration
 from bulkhead.status.view import View
 from bulkhead.status.volume_backups import VolumeBackups
@@ -42,6 +43,7 @@ def screen(view: View) -> RenderableType:
     sections: list[tuple[str, object, RenderableType]] = [
         ("ADDRESSES", view.addresses, _addresses(view)),
         ("CLOUD TARGETS", view.targets, _targets(view)),
+        ("TRAFFIC, LAST 5 MIN", view.traffic, _traffic(view.traffic)),
         ("POOLS", view.pools or view.load_balancers, _pools(view)),
         ("DATABASE", view.database, _database(view.database) if view.database else ""),
         ("BACKUPS", view.backups or view.volume_backups, _all_backups(view)),
@@ -96,6 +98,8 @@ def _addresses(view: View) -> RenderableType:
 
 
 def _owner(row: Address) -> Text:
+    if row.late and not row.owners:
+        return _line("unknown", "yellow")
     if not row.owners:
         return _line("NO OWNER", BAD)
     if len(row.owners) > 1:
@@ -124,6 +128,30 @@ def _targets(view: View) -> RenderableType:
     for port, cells in ports.items():
         table.add_row(f"port {port}", Text("  ").join(cells))
     return table
+
+
+def _traffic(rows: tuple[PoolTraffic, ...]) -> RenderableType:
+    table = columns("", "requests", "per second", "failed", "median", "95 %", "99 %")
+    below: list[RenderableType] = []
+    shown = rows if len(rows) <= SHOWN_ROWS else [row for row in rows if row.requests]
+    for row in shown:
+        failed = _line(f"{row.failed} ({row.failed / row.requests:.1%})", BAD) if row.failed else "0"
+        latencies = (_latency(value) for value in (row.median_ms, row.p95_ms, row.p99_ms))
+        table.add_row(row.pool, str(row.requests), f"{row.per_second:.1f}", failed, *latencies)
+        for path in row.paths:
+            last = f"last {duration(path.seconds_ago)} ago ({outcome(path)})"
+            below.append(_line(f"{path.path}: {path.failed} failed, {last}", "" if path.ongoing else QUIET))
+        if row.hint:
+            below.append(Text(f"  {row.hint}", style="cyan", no_wrap=True, overflow="ignore"))
+    if len(shown) < len(rows):
+        table.add_row(f"{len(rows) - len(shown)} others", "0")
+    return Group(table, *below)
+
+
+def _latency(milliseconds: int | None) -> str:
+    if milliseconds is None:
+        return ""
+    return f"{milliseconds} ms" if milliseconds < 1000 else f"{milliseconds / 1000:g} s"
 
 
 def _pools(view: View) -> RenderableType:
@@ -200,7 +228,9 @@ def _database(database: Database) -> RenderableType:
             _line(row.etcd, "" if row.etcd in ("leader", "member") else BAD),
         )
     above: list[RenderableType] = []
-    if database.leader is None:
+    if database.late:
+        above.append(_line("primary unknown: not all members answered in time", "yellow"))
+    elif database.leader is None:
         above.append(_line("NO LEADER", BAD))
     if database.paused:
         above.append(_line("PAUSED: no automatic failover", BAD))

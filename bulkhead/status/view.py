@@ -28,6 +28,7 @@ from bulkhead.status import (
     operations,
     pools,
     queues,
+    traffic,
     updates,
     upgrade,
     volume_backups,
@@ -35,6 +36,7 @@ from bulkhead.status import (
 )
 from bulkhead.status.facts import Facts, Updates
 from bulkhead.status.judge import Finding, Judge
+from bulkhead.status.traffic import PoolTraffic
 
 ALL_WELL, SOMETHING_WRONG, OUTAGE = 0, 5, 6
 
@@ -78,6 +80,7 @@ class View:
     updates: Mapping[str, Updates] = field(default_factory=dict)
     notices: tuple[Finding, ...] = ()
     targets: tuple[Target, ...] = ()
+    traffic: tuple[PoolTraffic, ...] = ()
 
     @property
     def exit_code(self) -> int:
@@ -110,6 +113,7 @@ def view(inventory: Inventory, facts: Facts) -> View:
         "releases": hosts.releases(judge),
         "busy": busy.busy(judge),
         "pools": pools.pools(judge),
+        "traffic": traffic.traffic(judge),
         "database": database.database(judge),
         "backups": backups.view(judge) if has_backups else (),
         "volume_backups": volume_backups.view(judge) if has_backups else (),

@@ -91,14 +91,28 @@ class Task(fabric.tasks.Task):  # type: ignore[misc]  # Fabric has no types
     """A task with an optional positional argument, which Invoke does not support."""
 
     optional_operand = ""
+    operand_anywhere = False  # also after options; `fab` then cannot run another task after this one
 
     def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Any]:
         arguments: list[Any] = super().get_arguments(ignore_unknown_help)
         others = [each for each in arguments if each.positional and each.name != self.optional_operand]
         for argument in arguments:
-            if argument.name == self.optional_operand:
+            if argument.name == self.optional_operand and self.operand_anywhere:
+                argument.positional = _has_free_word(sys.argv, self.name, arguments)
+            elif argument.name == self.optional_operand:
                 argument.positional = has_operand(sys.argv, self.name, behind_others=len(others))
         return arguments
+
+
+def _has_free_word(argv: Sequence[str], task: str, arguments: Sequence[Any]) -> bool:
+    """Whether a word after the task is neither an option nor an option's value."""
+    valued = {name for argument in arguments if argument.takes_value for name in argument.names}
+    rest = argv[argv.index(task) :] if task in argv else ()
+    return any(
+        not word.startswith("-")
+        and not (before.startswith("-") and before.lstrip("-") in {*valued, "environment"})
+        for before, word in itertools.pairwise(rest)
+    )
 
 
 def has_operand(words: Sequence[str], task: str, *, behind_others: int = 0) -> bool:

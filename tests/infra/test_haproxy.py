@@ -180,7 +180,7 @@ def documented() -> dict[str, dict[str, str]]:
 
 def logged(host: testinfra.host.Host) -> list[dict[str, Any]]:
     with host.sudo():
-        text = host.check_output("journalctl -t haproxy-log -o cat -n 500")
+        text = host.check_output("journalctl --namespace requests -t haproxy-log -o cat -n 500")
     return [json.loads(line) for line in text.splitlines() if line.startswith("{")]
 
 

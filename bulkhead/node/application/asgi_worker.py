@@ -24,6 +24,7 @@ from gunicorn.asgi.protocol import ASGIProtocol
 from gunicorn.asgi.websocket import WebSocketDisconnected
 from gunicorn.workers.gasgi import ASGIWorker
 
+from bulkhead.node.application import error_log, task_signals
 from bulkhead.node.application.release_gate import divide, is_current, report_accepting, require_hooks, retire
 
 Message = MutableMapping[str, Any]
@@ -138,10 +139,16 @@ class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is in releases
         try:
             if CHECK_HEADER in given or await self.worker.slots.acquire(self, seconds):
                 self.calling = f"{scope.get('method', scope['type'])} {scope['path']}"
+                request_id = given.get(b"x-request-id", b"").decode("latin-1")
+                error_log.current.set(error_log.Work(self.calling, request_id))  # in this connection's task
                 await self.application(scope, receive, send)
             elif self.lost is None:
                 self.transport.write(QUEUE_TIMEOUT)
                 self.transport.close()
+        except Exception as error:
+            if self.lost is None and not isinstance(error, WebSocketDisconnected):
+                error_log.report(error)
+            raise
         finally:
             self.calling = ""
             self.worker.slots.release(self)
@@ -181,6 +188,8 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         self.connections: set[Connection] = set()
         self.requests: set[Connection] = set()  # new connections, and requests from the queue
         self.slots = Slots(self.worker_connections - 1)  # the other one is for health checks
+        error_log.install()
+        task_signals.label_messages()
         super().run()
 
     # --- requests ---

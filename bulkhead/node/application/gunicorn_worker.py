@@ -16,6 +16,7 @@ from typing import Any
 
 from gunicorn.workers.gthread import ThreadWorker
 
+from bulkhead.node.application import error_log, task_signals
 from bulkhead.node.application.release_gate import (
     divide,
     is_current,
@@ -29,7 +30,9 @@ __all__ = ["ReleaseWorker", "replace_retired"]
 
 CONNECTION_HEADER = "X-BULKHEAD-CONNECTION"
 
-require_hooks(ThreadWorker, "set_accept_enabled", "accept", "notify", "handle_request", "_cap_keepalive")
+require_hooks(
+    ThreadWorker, "set_accept_enabled", "accept", "notify", "handle", "handle_request", "_cap_keepalive"
+)
 
 
 def given_up(conn: Any) -> bool:
@@ -61,11 +64,17 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is in relea
         self.requests: dict[Any, Request] = {}  # by socket
         self.application, self.wsgi = self.wsgi, self.call
         self.sockets, self.waiting = divide(self.sockets)
+        error_log.install()
+        task_signals.label_messages()
         super().run()
 
     def call(self, environ: dict[str, Any], start_response: Any) -> Any:
         request = self.requests[environ["gunicorn.socket"]]
-        body = self.application(environ, start_response)
+        try:
+            body = self.application(environ, start_response)
+        except Exception as error:
+            error_log.report(error)
+            raise
         request.since, request.is_streaming = time.monotonic(), True
         return body
 
@@ -84,15 +93,29 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is in relea
         self.sockets = self.sockets + opened
         report_accepting(self.log)
 
+    def handle(self, conn: Any) -> Any:
+        try:
+            return super().handle(conn)
+        finally:
+            error_log.current.set(None)  # not earlier, because Gunicorn logs exceptions in handle()
+
     def handle_request(self, req: Any, conn: Any) -> Any:
         # The request came by a local socket: HAProxy says who sent it, and to which address.
         for header in [each for each in req.headers if each[0] == CONNECTION_HEADER]:
             req.headers.remove(header)
             peer, peer_port, address, port = header[1].split()
             conn.client, conn.server = (peer, peer_port), (address, port)
-        self.requests[conn.sock] = Request(f"{req.method} {req.path}", conn, time.monotonic())
+        request = self.requests[conn.sock] = Request(f"{req.method} {req.path}", conn, time.monotonic())
+        request_id = next((value for name, value in req.headers if name == "X-REQUEST-ID"), "")
+        error_log.current.set(error_log.Work(request.name, request_id))
         try:
             return super().handle_request(req, conn)
+        except Exception as error:
+            # From a streaming response. Gunicorn raises StopIteration for it after it has sent the headers.
+            cause = error.__context__ if isinstance(error, StopIteration) else error
+            if not isinstance(cause, ConnectionError):  # the client has left
+                error_log.report(cause)
+            raise
         finally:
             del self.requests[conn.sock]
 

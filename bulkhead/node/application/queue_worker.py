@@ -15,6 +15,7 @@ import sys
 import threading
 from typing import Any
 
+from bulkhead.node.application import error_log, task_signals
 from bulkhead.node.application.prefetch import count_by_consumer
 from bulkhead.node.notify import notify
 
@@ -113,6 +114,9 @@ def main(arguments: list[str]) -> None:
     heed_signals(app)
     count_by_consumer(app)
     leave_at_once(signals)
+    error_log.install()
+    task_signals.label_messages()
+    task_signals.watch_tasks(words.queue)
     app.worker_main(
         [
             "worker",

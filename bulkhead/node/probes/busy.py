@@ -19,6 +19,8 @@ BURST_SECONDS = 0.3  # shorter waits are normal
 RECENT_SECONDS = 600
 PAUSE_SECONDS = 30  # a gap this long between waiting requests ends a busy period
 SLOWEST = 3
+MOVING_SECONDS = 2
+SHORT_WAIT_MILLISECONDS = 250
 
 
 def busy(_settings: dict[str, Any]) -> dict[str, dict[str, Any]]:
@@ -32,7 +34,15 @@ def busy(_settings: dict[str, Any]) -> dict[str, dict[str, Any]]:
     return {
         pool: {"waiting": count, "seconds": busy_for(pool, lines), "slowest": slowest(pool, lines)}
         for pool, count in found.items()
+        if not is_moving(pool, lines)
     }
+
+
+def is_moving(pool: str, lines: list[dict[str, Any]]) -> bool:
+    """Whether the requests of the last seconds got a thread so soon that users notice nothing."""
+    since = time.time() - MOVING_SECONDS
+    waits = [line["queue"] for line in lines if line["pool"] == QUEUE + pool and line["at"] >= since]
+    return bool(waits) and all(0 <= wait < SHORT_WAIT_MILLISECONDS for wait in waits) and any(waits)
 
 
 def waiting() -> dict[str, int]:
@@ -48,6 +58,7 @@ def slow_requests() -> list[dict[str, Any]]:
     command = [
         "journalctl",
         "--quiet",
+        "--namespace=+requests",
         "--unit=request-queue",
         "--output=cat",
         "--reverse",

@@ -13,7 +13,10 @@ import time
 from collections.abc import Generator
 from typing import Any
 
-POOL = "pool_"
+from bulkhead.node.load_balancers import request_log
+from bulkhead.node.load_balancers.request_log import POOL as POOL
+from bulkhead.node.load_balancers.request_log import milliseconds as milliseconds
+
 READ_SECONDS = 8.0  # then it returns what it has, and the next reading continues
 LIMIT_SECONDS = 20  # of a journalctl that hangs
 
@@ -22,7 +25,8 @@ def journal(*options: str) -> Generator[dict[str, Any], None, None]:
     """Entries as they come. Closing the generator ends journalctl."""
     # Low priority: this runs during a deploy, and must not slow down requests.
     command = ["nice", "-n", "10", "timeout", str(LIMIT_SECONDS), "journalctl", "--quiet", "--all"]
-    command += ["--output=json", "--output-fields=MESSAGE", *options]
+    # With the plus, it also reads the main journal, where versions before 0.3 log requests.
+    command += [f"--namespace=+{request_log.NAMESPACE}", "--output=json", "--output-fields=MESSAGE", *options]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         # Both are pipes, which mypy cannot know.
         assert process.stdout is not None
@@ -40,33 +44,16 @@ def journal(*options: str) -> Generator[dict[str, Any], None, None]:
             sys.exit(f"journalctl: {words[-1]}")
 
 
-def milliseconds(event: dict[str, Any]) -> float:
-    """How long the client waited for the server: for the first byte of an answer, or of a connection for
-    its start. How long a clone takes says nothing about a release."""
-    last = "milliseconds_connect" if event["event"] == "connection" else "milliseconds_response"
-    if event[last] < 0:
-        return float(max(0, event["milliseconds_total"]))
-    steps = ("milliseconds_queue", "milliseconds_connect", "milliseconds_response")
-    return float(sum(max(0, event.get(step, 0)) for step in steps))
-
-
 def line_of(entry: dict[str, Any]) -> list[Any] | None:
     """The line of a request to a pool. The time is the journal's, which is its end: HAProxy's own is when
     the connection was accepted."""
-    message = entry.get("MESSAGE")
-    if not isinstance(message, str) or not message.startswith("{"):
-        return None  # one of HAProxy's plain-text messages
-    try:
-        event = json.loads(message)
-    except ValueError:
-        return None  # cut in two when HAProxy's worker ended
-    if event.get("event") not in ("request", "connection") or not event["backend"].startswith(POOL):
+    event = request_log.parse(entry.get("MESSAGE"))
+    if event is None or not (pool := request_log.pool_of(event)):
         return None
-    server = "" if event["server"].startswith("<") else event["server"]
     return [
         int(entry["__REALTIME_TIMESTAMP"]) / 1e6,
-        event["backend"].removeprefix(POOL),
-        server,
+        pool,
+        request_log.server_of(event),
         event.get("status", -1),
         milliseconds(event),
         event["termination"],
@@ -81,7 +68,7 @@ def main(cursor: str, ago: float, limit: int) -> dict[str, Any]:
     place = f"--after-cursor={cursor}" if cursor else f"--since=@{time.time() - ago:.6f}"
     lines: list[list[Any]] = []
     deadline = time.monotonic() + READ_SECONDS
-    entries = journal("--identifier=haproxy-log", place)
+    entries = journal(f"--identifier={request_log.IDENTIFIER}", place)
     for number, entry in enumerate(entries, start=1):
         cursor = entry["__CURSOR"]
         line = line_of(entry)

@@ -55,6 +55,8 @@ RELEASE_PROGRAM = "/usr/local/lib/bulkhead/release"
 TLS_LOCK = threading.Lock()  # so that parts share one context
 IMPORT_LOCK = threading.Lock()  # the loader of probes/__init__.py is not thread-safe
 HOLD = pathlib.Path("/run/keepalived/hold")
+TRAFFIC = pathlib.Path("/run/haproxy-meter/summary.json")
+TRAFFIC_MAX_AGE_SECONDS = 60
 # The fields to request for each queue.
 COLUMNS = (
     "name,type,state,messages_ready,messages_unacknowledged,consumers,members,online,leader,head_message_timestamp,"
@@ -204,6 +206,16 @@ def alive(_settings: Settings) -> int:
     connection = http.client.HTTPConnection("127.0.0.1", 8405, timeout=LIMIT_SECONDS)
     connection.request("GET", "/alive")
     return connection.getresponse().status
+
+
+def traffic(_settings: Settings) -> Any:
+    """The last minutes of each pool's requests (load_balancers/haproxy_meter.py)."""
+    if not TRAFFIC.exists():
+        raise RuntimeError("haproxy-meter.service is not running")
+    summary = json.loads(TRAFFIC.read_text())
+    if time.time() - summary["at"] > TRAFFIC_MAX_AGE_SECONDS:
+        raise RuntimeError("haproxy-meter.service has stalled")
+    return summary["pools"]
 
 
 def holds(_settings: Settings) -> list[str]:
@@ -422,10 +434,19 @@ def metrics(settings: Settings) -> dict[str, Any]:
     return {"queues": found, "alarms": re.findall(alarm, everything, re.MULTILINE)}
 
 
+def is_loaded() -> bool:
+    """Whether processes queue for the CPU, now or in the last minute. Slow responses are then no fault."""
+    average, _, _, tasks, _ = pathlib.Path("/proc/loadavg").read_text().split()
+    cores = os.cpu_count() or 1
+    return float(average) > cores or int(tasks.partition("/")[0]) > 2 * cores
+
+
 def main(secrets: dict[str, Any]) -> None:
     global LIMIT_SECONDS
     settings = {**json.loads(sys.argv[1]), "secrets": secrets}
     LIMIT_SECONDS = settings.get("limit_seconds", LIMIT_SECONDS)
+    if "loaded_limit_seconds" in settings and is_loaded():
+        LIMIT_SECONDS = settings["loaded_limit_seconds"]
     late = f"no answer within {LIMIT_SECONDS:g} s"
     answers: queue.SimpleQueue[tuple[str, Any, str | None]] = queue.SimpleQueue()
 

@@ -1,6 +1,8 @@
 """A Celery application that knows nothing of Bulkhead: with Celery's defaults and its `beat`."""
 
+import json
 import shlex
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -20,6 +22,16 @@ app.conf.beat_schedule = {"tick": {"task": "shop.note", "schedule": 1.0, "args":
 @app.task
 def note(text):
     return text
+
+
+@app.task
+def relay():
+    fail.delay()
+
+
+@app.task
+def fail():
+    raise LookupError("no such row")
 """
 # Its Kombu asks for a prefetch count of the whole channel, which quorum queues refuse.
 REQUIREMENTS = "celery==5.5.3\n"
@@ -100,3 +112,18 @@ def test_tasks_that_wait_for_their_time_hold_up_no_others(shop: Shop) -> None:
     later = "[shop.note.apply_async(['later'], countdown=600) for _ in range(9)]"
     shop.run("python", "-c", f"import shop; {later}; shop.note.delay('at once')")
     shop.wait_done("at once")
+
+
+def test_a_failed_task_is_logged_once_with_the_request_that_caused_it(shop: Shop) -> None:
+    send = "import shop; shop.relay.apply_async(headers={'bulkhead_request_id': 'request-1'})"
+    shop.run("python", "-c", send)
+    journal = f"journalctl --all --output=cat --unit={shop.unit}"
+    wait_until(lambda: "LookupError" in shop.node(journal), "the task has failed")
+    shop.run("python", "-c", "import shop; shop.note.delay('afterwards')")
+    shop.wait_done("afterwards")
+    assert shop.node(journal).count("LookupError: no such row") == 1
+    output = subprocess.check_output(["bulkhead", "logs", "--request", "request-1", "--errors", "--json"])
+    (entry,) = map(json.loads, output.splitlines())
+    assert entry["message"].startswith("Unhandled exception in task shop.fail\nTraceback")
+    assert entry["task_id"]
+    assert entry["release"] in shop.unit

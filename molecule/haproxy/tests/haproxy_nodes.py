@@ -110,7 +110,7 @@ def marks(host: Host) -> dict[str, str]:
 
 def log(host: Host, since: str) -> list[dict[str, Any]]:
     """Return the JSON lines since a time that `now` gave."""
-    text = host.check_output(f"journalctl -t haproxy-log -o cat --since '{since}'")
+    text = host.check_output(f"journalctl --namespace requests -t haproxy-log -o cat --since '{since}'")
     return [json.loads(line) for line in text.splitlines() if line.startswith("{")]
 
 

@@ -8,7 +8,8 @@ base_former_operators: []
 # All hosts of the inventory, so that the cluster works without DNS.
 base_hosts: "{{ groups['all'] | reject('equalto', 'localhost') | list }}"
 
-# Maximum size of the journal in megabytes. Old entries are dropped, so it must hold a burst of failed requests.
+# Maximum size of the journal in megabytes, and again of the request log. Old entries are dropped, so it must hold a
+# burst of failed requests.
 base_journal_megabytes: 500
 
 # Age at which journal entries are removed, in days.

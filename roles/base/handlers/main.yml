@@ -9,6 +9,11 @@
     name: systemd-journald.service
     state: restarted
 
+- name: Restart the request log
+  ansible.builtin.command: # noqa: command-instead-of-module  # the module has no try-restart
+    cmd: systemctl try-restart systemd-journald@requests.service
+  changed_when: true
+
 - name: Restart time synchronisation
   ansible.builtin.systemd_service:
     name: systemd-timesyncd.service

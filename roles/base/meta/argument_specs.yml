@@ -38,7 +38,7 @@ argument_specs:
       base_journal_megabytes:
         type: int
         default: 500
-        description: Maximum size of the journal on disk, in megabytes.
+        description: Maximum size of the journal on disk, in megabytes. The request log can use as much again.
       base_journal_days:
         type: int
         default: 14

@@ -34,6 +34,11 @@
         template: journald.conf.j2
         mode: "0644"
         notify: Restart the journal
+      # The load balancers' and application servers' request logs have their own journal, with the same limits.
+      - path: /etc/systemd/journald@requests.conf
+        template: journald.conf.j2
+        mode: "0644"
+        notify: Restart the request log
       - path: /etc/systemd/timesyncd.conf.d/bulkhead.conf
         template: timesyncd.conf.j2
         mode: "0644"

@@ -11,6 +11,13 @@
   loop: "{{ __gunicorn_front }}"
   when: not __gunicorn_bare
 
+# A request queue that an earlier version started has not pulled it in.
+- name: Start the journal of requests
+  bulkhead_service:
+    name: systemd-journald@requests.socket
+    state: started
+  when: not __gunicorn_bare
+
 # After the request queue has been reloaded, which sends them nothing more.
 - name: Stop services for files that the application no longer has
   ansible.builtin.command: # noqa: command-instead-of-module

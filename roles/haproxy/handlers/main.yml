@@ -15,3 +15,9 @@
     state: reloaded
   listen: node certificate changed
   when: not __haproxy_bare and __haproxy_start is not changed and __haproxy_restart | default({}) is not changed
+
+- name: Restart the meter
+  ansible.builtin.systemd_service:
+    name: haproxy-meter.service
+    state: restarted
+  when: not __haproxy_bare and __haproxy_meter_start is not changed

@@ -12,8 +12,10 @@
         directory: true
         mode: "0700"
 
-      # For drain marks, kill switches and old workers.
-      - "{{ ['haproxy-marks', 'haproxy-block', 'haproxy-old-workers'] | node_programs }}"
+      # For drain marks, kill switches, old workers and traffic figures.
+      - >-
+        {{ {'haproxy-marks': [], 'haproxy-block': [], 'haproxy-old-workers': [], 'haproxy-meter': 'Restart the meter'}
+           | node_programs }}
       # Settings of these programs.
       - path: "{{ haproxy_directory }}/bulkhead.json"
         content: "{{ __haproxy_settings | to_nice_json }}\n"
@@ -23,6 +25,10 @@
         template: bulkhead.conf.j2
         mode: "0644"
         notify: Restart haproxy
+      - path: /etc/systemd/system/haproxy-meter.service
+        template: haproxy-meter.service.j2
+        mode: "0644"
+        notify: Restart the meter
       # No handler: they start again with each new HAProxy worker.
       - path: /etc/systemd/system/haproxy-log.socket
         source: haproxy-log.socket

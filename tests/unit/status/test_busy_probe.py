@@ -45,3 +45,10 @@ def test_the_slowest_paths_are_those_that_took_most_of_the_threads_time() -> Non
         line(3, path="/"),
     ]
     assert busy.slowest("web", lines) == [["/search", 30, 1.0], ["/report", 1, 9.0], ["/", 1, 2.0]]
+
+
+def test_short_waits_are_no_saturation() -> None:
+    assert busy.is_moving("web", [line(0, queue=40), line(1, queue=90), line(30, queue=5000)])
+    assert not busy.is_moving("web", [line(0, queue=40), line(1, queue=900)])
+    assert not busy.is_moving("web", [line(10, queue=40)]), "no request has got a thread since"
+    assert not busy.is_moving("web", [line(0, queue=40, pool="api")])

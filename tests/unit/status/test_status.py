@@ -607,6 +607,28 @@ def test_when_all_hosts_are_late_nothing_is_said_to_be_down() -> None:
     assert "NOT ALL ANSWERED IN TIME" in shown(seen)
 
 
+@pytest.mark.parametrize("part", ["host", "patroni"])
+def test_a_late_primary_is_unknown_and_not_missing(part: str) -> None:
+    late = Node(host="db1", unreachable="late", late={"host": 3.5})
+    if part == "patroni":
+        late = replace(facts().nodes["db1"], patroni=None, late={"patroni": 2.5})
+    seen = see(facts(db1=late))
+    assert [finding.severity for finding in seen.findings] == ["unknown"]
+    assert "NO LEADER" not in shown(seen)
+    assert "primary unknown" in shown(seen)
+
+
+def test_late_members_of_etcd_are_no_loss_of_quorum() -> None:
+    late = {name: replace(facts().nodes[name], etcd=None, late={"etcd": 2.5}) for name in ("db2", "db3")}
+    assert codes(see(facts(**late))) == [("service_timeout", "db2"), ("service_timeout", "db3")]
+
+
+def test_the_addresses_of_a_late_load_balancer_have_an_unknown_owner() -> None:
+    seen = see(facts(lb1=Node(host="lb1", unreachable="late", late={"host": 3.5})))
+    assert codes(seen) == [("host_timeout", "lb1")]
+    assert "NO OWNER" not in shown(seen)
+
+
 def test_systemd_that_does_not_answer() -> None:
     seen = see(changed("app1", failed_units=None, unknown={"units": "systemctl did not answer within 2.5 s"}))
     assert finding(seen, "systemd_unresponsive", "app1")

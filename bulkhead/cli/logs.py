@@ -1,0 +1,53 @@
+"""`bulkhead logs`."""
+
+from __future__ import annotations
+
+import time
+
+from invoke.context import Context
+
+from bulkhead.terminal.screen import operation
+
+
+@operation(
+    optional_operand="target",
+    target="Hosts or groups, separated by commas. Default: all.",
+    follow="Keep printing new entries.",
+    since="A duration or a time: 10m, 2d, 14:30. Default: 1h.",
+    until="The same, for the end.",
+    lines="Print at most this many of the last entries. Default: 50; with --since, 1000.",
+    grep="Only messages that match this regular expression.",
+    errors="Only errors, tracebacks and failed requests.",
+    request="Only this request or task, from the load balancer to the tasks that it sent.",
+    pool="Only this pool and its requests.",
+    queue="Only this queue's workers.",
+    unit="Only this systemd unit, such as patroni.",
+    json="One JSON object for each entry.",
+)
+def logs(
+    _context: Context,
+    target: str | None = None,
+    follow: bool = False,
+    since: str | None = None,
+    lines: str | None = None,
+    grep: str | None = None,
+    errors: bool = False,
+    request: str | None = None,
+    pool: str | None = None,
+    queue: str | None = None,
+    unit: str | None = None,
+    until: str | None = None,
+    json: bool = False,
+) -> int:
+    """Show the logs of all hosts, merged by time."""
+    from bulkhead.cluster.connections import cluster
+    from bulkhead.operations.logs.query import Options, hosts_of, query_of
+    from bulkhead.operations.logs.run import run
+
+    options = Options(since, until, lines, grep, errors, request, pool, queue, unit, follow)
+    with cluster() as (inventory, connections):
+        query = query_of(inventory, options, time.time())
+        return run(connections, hosts_of(inventory, target, options), query, as_json=json)
+
+
+logs.operand_anywhere = True

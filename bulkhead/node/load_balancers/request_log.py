@@ -1,0 +1,53 @@
+"""Interprets HAProxy's log (docs/haproxy-log.md), so that deploys, `status`, alerts and `logs` agree."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+IDENTIFIER = "haproxy-log"
+NAMESPACE = "requests"  # of the journal
+POOL = "pool_"
+
+
+def parse(message: object) -> dict[str, Any] | None:
+    """The event in a log line. None for a plain-text message, or a line cut when HAProxy's worker ended."""
+    if not isinstance(message, str) or not message.startswith("{"):
+        return None
+    try:
+        event: dict[str, Any] = json.loads(message)
+    except ValueError:
+        return None
+    return event if "event" in event else None
+
+
+def pool_of(event: dict[str, Any]) -> str:
+    """The pool that the event's request or connection was routed to, or ""."""
+    backend: str = event.get("backend") or ""
+    return backend.removeprefix(POOL) if backend.startswith(POOL) else ""
+
+
+def server_of(event: dict[str, Any]) -> str:
+    server: str = event.get("server") or ""
+    return "" if server.startswith("<") else server
+
+
+def milliseconds(event: dict[str, Any]) -> float:
+    """How long the client waited for the server: for the first byte of a response, or of a connection for
+    its start. How long a clone takes says nothing about a release."""
+    last = "milliseconds_connect" if event["event"] == "connection" else "milliseconds_response"
+    if event[last] < 0:
+        return float(max(0, event["milliseconds_total"]))
+    steps = ("milliseconds_queue", "milliseconds_connect", "milliseconds_response")
+    return float(sum(max(0, event.get(step, 0)) for step in steps))
+
+
+def is_loss(termination: str) -> bool:
+    """Whether HAProxy's termination state means a loss on the server side: by the server or its timeout (S,
+    s), by HAProxy (P, R, I), or by an operator or a failed check (D, U, K). PR is a deliberate response of
+    HAProxy."""
+    return termination[:1] in ("S", "s", "P", "R", "I", "D", "U", "K") and termination != "PR"
+
+
+def has_failed(event: dict[str, Any]) -> bool:
+    return event.get("status", -1) >= 500 or is_loss(event.get("termination", ""))

@@ -1,0 +1,1 @@
+"""`bulkhead logs`: the journals of all hosts, merged by time."""

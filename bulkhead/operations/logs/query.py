@@ -1,0 +1,176 @@
+"""Turns the options of `bulkhead logs` into a query for node/probes/journal.py."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import uuid
+from collections.abc import Collection
+from dataclasses import dataclass
+from datetime import datetime
+
+from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.problem import listed
+from bulkhead.config.tiers import TIERS
+from bulkhead.errors import SettingsError
+from bulkhead.terminal.screen import whole_number
+
+DEFAULT_PERIOD = "1h"
+REQUEST_PERIOD = "14d"  # for an id that does not contain its time
+DEFAULT_LINES, FOLLOW_LINES, PERIOD_LINES, MAX_LINES = 50, 10, 1000, 100_000
+CLOCK_SKEW_SECONDS = 60
+UNITS = {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}
+PERIOD = re.compile(r"-?(\d{1,6}) ?(s|min|m|h|d)(?: ago)?")
+
+
+@dataclass(frozen=True)
+class Query:
+    lines: int
+    period: str  # for messages: "in the last 1h"
+    seconds: int = 0  # before the host's present, unless `since` is set
+    since: int = 0  # microseconds of Unix time
+    until: int = 0
+    grep: str = ""
+    errors: bool = False
+    request: str = ""
+    pool: str = ""
+    units: tuple[str, ...] = ()  # patterns
+    follow: bool = False
+    resume: int = 0  # skips the search, and follows from this time on the host
+
+
+@dataclass(frozen=True)
+class Options:
+    since: str | None = None
+    until: str | None = None
+    lines: str | None = None
+    grep: str | None = None
+    errors: bool = False
+    request: str | None = None
+    pool: str | None = None
+    queue: str | None = None
+    unit: str | None = None
+    follow: bool = False
+
+
+def query_of(inventory: Inventory, options: Options, now: float) -> Query:
+    if options.follow and options.until:
+        raise SettingsError("--follow and --until exclude each other.", mend="Remove one of them.")
+    request = _request_id(options.request)
+    start = options.since or (REQUEST_PERIOD if request else DEFAULT_PERIOD)
+    seconds, since = _time("--since", start, now)
+    period = f"since {start}" if since else f"in the last {start}"
+    until = 0
+    if options.until:
+        before, until = _time("--until", options.until, now)
+        until = until or int((now - before) * 1e6)
+        if not options.since:
+            seconds, since = 0, until - seconds * 10**6
+        elif (since or (now - seconds) * 1e6) >= until:
+            raise SettingsError(f"--since {start} is not before --until {options.until}.", mend="Swap them.")
+        period = "in that period"
+    elif request and not options.since and (created := _created(request)):
+        since, period = int((created - CLOCK_SKEW_SECONDS) * 1e6), "since that request"
+    default = PERIOD_LINES if options.since or request else FOLLOW_LINES if options.follow else DEFAULT_LINES
+    return Query(
+        lines=whole_number("--lines", options.lines, most=MAX_LINES, example=200) or default,
+        period=period,
+        seconds=seconds,
+        since=since,
+        until=until,
+        grep=_pattern(options.grep),
+        errors=options.errors,
+        request=request,
+        pool=options.pool or "",
+        units=_units(inventory, options),
+        follow=options.follow,
+    )
+
+
+def hosts_of(inventory: Inventory, target: str | None, options: Options) -> list[Host]:
+    """The hosts that the operand names. Without it, those that can have matching entries."""
+    if not target:
+        groups = ["load_balancers", "app_servers"] * bool(options.pool) + ["workers"] * bool(options.queue)
+        if options.request:
+            groups = ["load_balancers", "app_servers", "workers"]
+        target = ",".join(groups) if groups and not options.unit else "all"
+        return _select(inventory, target.split(","))
+    for name in target.split(","):
+        if not _select(inventory, [name]):
+            groups_here = [group for group in TIERS if inventory.hosts(group)]
+            raise SettingsError(
+                f"{name!r} is no host, and no group with hosts, in {inventory.sources}.",
+                mend=f"Groups: {', '.join(groups_here)}. Hosts: {listed(inventory.everyone)}.",
+            )
+    return _select(inventory, target.split(","))
+
+
+def _select(inventory: Inventory, names: Collection[str]) -> list[Host]:
+    members = {host.name for name in names for host in inventory.hosts(name)}
+    return [host for name, host in inventory.everyone.items() if name in {*names, *members} or "all" in names]
+
+
+def _units(inventory: Inventory, options: Options) -> tuple[str, ...]:
+    application = inventory.application
+    units = [options.unit] if options.unit else []
+    for kind, name, prefix in (("pool", options.pool, ""), ("queue", options.queue, "queue-")):
+        if name is None:
+            continue
+        known = application.get(f"{kind}s") or {}
+        if name not in known:
+            raise SettingsError(
+                f"--{kind} {name!r}: the application has no such {kind}.",
+                mend=f"Its {kind}s: {', '.join(known) or 'none'}.",
+            )
+        units.append(f"{application['name']}-{prefix}{name}")
+        if kind == "pool" and known[name].get("kind") == "tcp":
+            units.append("repository-ssh*")
+    return tuple(units)
+
+
+def _time(option: str, text: str, now: float) -> tuple[int, int]:
+    """Seconds before the present and 0, or 0 and microseconds of Unix time. Times are local by default."""
+    if match := PERIOD.fullmatch(text):
+        return int(match[1]) * UNITS[match[2]], 0
+    today = datetime.fromtimestamp(now).astimezone().date()
+    is_time_of_day = re.match(r"\d\d:", text) is not None
+    with contextlib.suppress(ValueError, OverflowError):
+        moment = datetime.fromisoformat(f"{today} {text}" if is_time_of_day else text).timestamp()
+        if is_time_of_day and moment > now:
+            moment -= UNITS["d"]
+        if 0 < moment <= now or (option == "--until" and moment > now):
+            return 0, int(moment * 1e6)
+    raise SettingsError(
+        f"{option} must be a duration or a time in the past, not {text!r}.",
+        mend=f"Examples: {option} 10m, {option} 2d, {option} 14:30, {option} '2026-11-22 14:30'.",
+    )
+
+
+def _pattern(pattern: str | None) -> str:
+    try:
+        re.compile(pattern or "")
+    except re.error as error:
+        raise SettingsError(
+            f"--grep {pattern!r} is not a regular expression: {error}.",
+            mend="Put a backslash before characters such as ( [ * to search for them.",
+        ) from None
+    return pattern or ""
+
+
+def _request_id(text: str | None) -> str:
+    if text is None:
+        return ""
+    if not re.fullmatch(r"[\w-]{1,200}", text.strip(), re.ASCII):
+        raise SettingsError(
+            f"--request {text!r} is not the id of a request or task.",
+            mend="Copy it from the response header X-Request-ID, or from `bulkhead logs --errors`.",
+        )
+    return text.strip()
+
+
+def _created(request: str) -> float | None:
+    """The Unix time in a UUID of version 7."""
+    with contextlib.suppress(ValueError):
+        if (parsed := uuid.UUID(request)).version == 7:
+            return (parsed.int >> 80) / 1000
+    return None

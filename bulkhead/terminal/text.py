@@ -1,0 +1,13 @@
+"""Makes text from clients and logs safe for a terminal."""
+
+from __future__ import annotations
+
+
+def printable(text: str) -> str:
+    """The text with escapes such as \\x1b for control characters, line breaks and bidirectional overrides."""
+    if text.isprintable():
+        return text
+    return "".join(
+        character if character.isprintable() else character.encode("unicode_escape").decode()
+        for character in text
+    )
