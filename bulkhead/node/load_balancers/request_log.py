@@ -50,4 +50,8 @@ def is_loss(termination: str) -> bool:
 
 
 def has_failed(event: dict[str, Any]) -> bool:
-    return event.get("status", -1) >= 500 or is_loss(event.get("termination", ""))
+    """A TCP connection has failed only if it reached no server: servers also reset finished ones."""
+    termination = event.get("termination", "")
+    if event["event"] == "connection" and termination[1:] in ("D", "L", "-"):
+        return False
+    return event.get("status", -1) >= 500 or is_loss(termination)

@@ -34,7 +34,7 @@ FIELDS = (
 # Most services write their level as text, and the journal records all of their lines as "info".
 ERROR_TEXT = re.compile(
     r"\b(?:ERROR|CRITICAL|FATAL|PANIC|ALERT)\b|\[(?:error|crit|critical|alert|emerg)\]"
-    r"|\blevel\W{1,3}(?:error|critical|fatal|panic)\b|^Traceback \(most recent"
+    r"|\blevel\W{1,4}(?:error|critical|fatal|panic)\b|^Traceback \(most recent"
 )
 TRACEBACK = "Traceback (most recent call last):"
 FAILED_REQUEST = r'^[^{]|"status": ?5|"termination": ?"[SsPRIDUK]'  # a fast filter before has_failed()

@@ -18,7 +18,7 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, CommandError, Error, FailedError
 from bulkhead.node import probes
 from bulkhead.operations.logs.output import Printer, local_time
-from bulkhead.operations.logs.query import Query
+from bulkhead.operations.logs.query import MAX_LINES, Query
 from bulkhead.terminal.text import printable
 
 INCOMPLETE = 5  # the exit code if a host's entries are missing
@@ -134,9 +134,9 @@ class Merge:
 
     def _print(self, limit: int | None) -> None:
         entries, self._entries = sorted(self._entries, key=lambda entry: entry["at"]), []
-        if limit is not None and len(entries) >= limit and not self._query.follow:
-            note(f"The last {limit} entries {self._query.period}. For more, add --lines.")
         self._printer.print(entries[-limit:] if limit else entries)
+        if limit is not None and len(entries) >= limit and not self._query.follow:
+            note(f"These are the last {limit} entries. For more: --lines {min(10 * limit, MAX_LINES)}")
         self._printed = time.monotonic()
 
     def _lose(self, host: str, reason: str) -> None:

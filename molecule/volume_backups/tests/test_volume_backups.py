@@ -113,7 +113,7 @@ def test_faults_are_findings_and_end() -> None:
         (finding,) = findings().values()
         assert (finding.code, finding.subject) == ("volume_backup_failed", "volume1")
         assert "backup1" in finding.what
-        assert "journalctl" in finding.hint
+        assert "bulkhead logs" in finding.hint
     finally:
         on_node("backup1", "systemctl start restic-rest-server")
     bulkhead("volumes.backup", "volume1", "--yes")

@@ -159,7 +159,7 @@ def test_a_broker_that_is_stopped() -> None:
 def test_a_broker_that_hangs() -> None:
     silent = replace(nodes()["mq2"], broker=None, metrics=None, unknown={"members": "no answer within 2.5 s"})
     mend = finding(see(facts(TIERS, mq2=silent)), "broker_unresponsive", "mq2", "2.5 s").mend
-    assert "journalctl" in mend
+    assert "bulkhead logs" in mend
 
 
 def test_a_broker_that_the_others_do_not_see() -> None:
@@ -392,7 +392,7 @@ def test_a_drained_host_is_told_with_who_did_it() -> None:
     ],
 )
 def test_what_is_wrong_with_a_worker(changes: dict[str, Any], code: str, value: str) -> None:
-    assert "journalctl" in finding(see(worker(**changes)), code, "worker2", value).mend
+    assert "bulkhead logs" in finding(see(worker(**changes)), code, "worker2", value).mend
 
 
 def test_a_worker_that_was_stopped_is_started() -> None:

@@ -139,4 +139,4 @@ def test_a_difference_is_a_finding_with_the_next_command(seen: Seen, value: str)
     assert [(finding.subject, value in finding.what) for finding in found] == [("public1", True)] * bool(
         value
     )
-    assert all("journalctl -n 50 -u bulkhead-cloud-addresses" in each.mend for each in found)
+    assert all("--unit bulkhead-cloud-addresses" in each.mend for each in found)

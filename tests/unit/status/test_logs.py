@@ -95,6 +95,9 @@ def test_errors_are_recognised_by_priority_text_and_status():
     assert matches(entry('{"level": "error", "message": "x"}'), errors=True)
     assert matches(access(500), errors=True)
     assert not matches(access(404), errors=True)
+    for termination, is_error in (("SC", True), ("SD", False)):
+        connection = json.dumps({"event": "connection", "termination": termination})
+        assert matches(entry(connection, SYSLOG_IDENTIFIER="haproxy-log"), errors=True) == is_error
     assert not matches(entry("Not Found: /ERROR", PRIORITY="4", RELEASE_ID="0123456789ab"), errors=True)
 
 

@@ -167,7 +167,7 @@ def test_a_stopped_haproxy() -> None:
 
 def test_a_hold_that_was_left_behind() -> None:
     given_up = finding(see(changed("lb2", given_up=("public1",))), "vip_released", "lb2", "public1")
-    assert "journalctl -n 50 -u bulkhead-address-guard" in given_up.mend
+    assert "logs lb2 --unit bulkhead-address-guard" in given_up.mend
     found = finding(see(changed("lb2", holds=("public1",))), "vip_blocked", "lb2", "public1")
     assert "rm /run/keepalived/hold/public1" in found.mend
 
@@ -356,8 +356,8 @@ REMOVED = "requested WAL segment 000000040000000000000009 has already been remov
             "replication_diverged",
             "sudo patronictl reinit example db2 --force --wait",
         ),
-        ({"error": "connection reset"}, "replication_stopped", "journalctl -n 50 -u patroni"),
-        ({}, "replication_stopped", "journalctl -n 50 -u patroni"),
+        ({"error": "connection reset"}, "replication_stopped", "logs db2 --unit patroni"),
+        ({}, "replication_stopped", "logs db2 --unit patroni"),
     ],
 )
 def test_a_standby_that_runs_and_does_not_stream(watch: dict[str, str], code: str, hint: str) -> None:
@@ -555,7 +555,7 @@ def test_a_service_that_waits_for_a_majority_is_not_started_by_hand() -> None:
     assert ["systemctl start" in one.mend for one in others] == [True, True]
     (alone,) = starting(db1="activating")
     assert (alone.code, alone.subject) == ("service_starting", "db1")
-    assert "journalctl" in alone.mend
+    assert "bulkhead logs db1" in alone.mend
 
 
 def test_a_late_answer_is_no_fault() -> None:
