@@ -13,7 +13,7 @@ from bulkhead.terminal.screen import operation
     optional_operand="target",
     target="Hosts or groups, separated by commas. Default: all.",
     follow="Keep printing new entries.",
-    since="A duration or a time: 10m, 2d, 14:30. Default: 1h.",
+    since="A duration or a time: 10m, 2d, 14:30. Default: 1h; with --unit or --request, 14d.",
     until="The same, for the end.",
     lines="Print at most this many of the last entries. Default: 50; with --since, 1000.",
     grep="Only messages that match this regular expression.",

@@ -175,6 +175,10 @@ def journals(query: dict[str, Any]) -> list[list[str]]:
         main, requests = [*grep, f"REQUEST_ID={request}", "+", f"TASK_ID={request}"], [f"--grep={request}"]
     elif query["errors"]:
         requests = grep or [f"--grep={FAILED_REQUEST}"]
+    if query["units"] and not request and "kernel" not in query["units"]:
+        # The first name has no wildcard, because journalctl fails if no pattern matches a unit.
+        names = [request_log.IDENTIFIER if query["pool"] else "none", *query["units"]]
+        main = [*main, *(f"--unit={name}{instance}" for name in names for instance in ("", "@*"))]
     wants_requests = query["pool"] or not query["units"]
     wants_requests = wants_requests or any(
         fnmatch.filter((request_log.IDENTIFIER, "request-queue"), pattern) for pattern in query["units"]

@@ -16,7 +16,7 @@ from bulkhead.errors import SettingsError
 from bulkhead.terminal.screen import whole_number
 
 DEFAULT_PERIOD = "1h"
-REQUEST_PERIOD = "14d"  # for an id that does not contain its time
+INDEXED_PERIOD = "14d"  # for a unit or an id, which the journal finds quickly
 DEFAULT_LINES, FOLLOW_LINES, PERIOD_LINES, MAX_LINES = 50, 10, 1000, 100_000
 CLOCK_SKEW_SECONDS = 60
 UNITS = {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}
@@ -57,7 +57,7 @@ def query_of(inventory: Inventory, options: Options, now: float) -> Query:
     if options.follow and options.until:
         raise SettingsError("--follow and --until exclude each other.", mend="Remove one of them.")
     request = _request_id(options.request)
-    start = options.since or (REQUEST_PERIOD if request else DEFAULT_PERIOD)
+    start = options.since or (INDEXED_PERIOD if request or options.unit else DEFAULT_PERIOD)
     seconds, since = _time("--since", start, now)
     period = f"since {start}" if since else f"in the last {start}"
     until = 0

@@ -18,7 +18,7 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, CommandError, Error, FailedError
 from bulkhead.node import probes
 from bulkhead.operations.logs.output import Printer, local_time
-from bulkhead.operations.logs.query import MAX_LINES, Query
+from bulkhead.operations.logs.query import DEFAULT_PERIOD, MAX_LINES, Query
 from bulkhead.terminal.text import printable
 
 INCOMPLETE = 5  # the exit code if a host's entries are missing
@@ -177,5 +177,6 @@ def run(connections: Connections, hosts: Sequence[Host], query: Query, *, as_jso
     if merge.failed == set(names):
         raise FailedError("No log could be read.", mend="Check the hosts: `bulkhead status`.")
     if not printer.count:
-        note(f"No entries {query.period}." + ("" if query.request else " To search further back: --since 1d"))
+        is_default = query.period.endswith(f" {DEFAULT_PERIOD}")
+        note(f"No entries {query.period}." + (" To search further back: --since 1d" if is_default else ""))
     return INCOMPLETE if merge.failed or merge.incomplete else 0
