@@ -32,6 +32,7 @@ def lines(survey: Survey, names: Sequence[str]) -> list[str]:
         for entry in entries.values()
         for kind in MEMBERSHIPS
         if kind.group in entry.get("groups", [kind.group])
+        and (kind.group != "monitors" or "groups" in entry or survey.names(kind.group))
         for key in kind.keys
     )
     shown = ["These stay valid. If you cannot erase the old disks, replace them:"]

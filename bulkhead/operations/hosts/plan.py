@@ -15,6 +15,7 @@ from bulkhead.operations.hosts.survey import State, Survey
 ADD, REPLACE, REMOVE = "host.add", "host.replace", "host.remove"
 # In the order in which a host's services stop: clients before what they use.
 MEMBERSHIPS: tuple[type[Membership], ...] = (
+    stateless.Monitors,
     stateless.LoadBalancers,
     stateless.Witnesses,
     stateless.AppServers,

@@ -170,10 +170,12 @@ class Change:
         if not plan.converge:
             gone = listed(name for name in names if name in (*plan.forget, *plan.retire))
             todo = f"Delete {gone} from the inventory" if is_removal else f"Reinstall or recreate {gone}"
+            silence = f"bulkhead silence {','.join(names)} --for 2h --reason {self._operation.kind}"
             return [
                 f"Out of the cluster: {gone}. One step remains.",
                 f"  {todo}, then run again: {command}",
                 f"  To undo this instead: bulkhead host.add {','.join(plan.retire or plan.forget)}",
+                *([f"  To mute its alerts: {silence}"] if self._survey.names("monitors") else []),
             ]
         lines = [f"Removed: {listed(names)}."] if is_removal else []
         lines += [f"In service: {listed(plan.join)}."] if plan.join else []

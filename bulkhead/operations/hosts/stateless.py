@@ -78,3 +78,14 @@ class Caches(Membership):
         staying = [node for node in self.survey.nodes_of(self.group) if node.host not in leaving]
         if not any(node.cache and node.cache.in_sync for node in staying):
             raise RefusedError(f"No other cache host has the data of {listed(leaving)}.", mend=STATUS)
+
+
+class Monitors(Membership):
+    """Each monitor has its own copy of the metrics, and the cluster works without any."""
+
+    group = "monitors"
+    minimum = 0
+    keys = ("monitor_secrets",)
+
+    def after_join(self, name: str) -> list[str]:
+        return [f"Check that the notifications of {name} arrive: bulkhead alerts.test"]

@@ -28,6 +28,7 @@ from bulkhead.operations.tiers.workers import WorkerService
 NOTICES = {
     "filers": "Requests and tasks that use a filer's volumes wait while it restarts.",
     "backups": "A backup that runs while its backup host restarts fails, and is retried.",
+    "monitors": "A monitor's charts have a gap while it restarts. A sole monitor also sends no heartbeat.",
 }
 
 
