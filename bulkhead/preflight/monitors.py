@@ -134,7 +134,7 @@ def _application(cluster: Cluster) -> Iterator[Problem]:
 
 def _monitoring_ports(cluster: Cluster, group: str) -> dict[int, str]:
     """The ports that monitoring adds to the hosts of a group, each with one such host."""
-    ports = {}
+    ports: dict[int, str] = {}
     for host in cluster.group(group):
         tiers = [name for name in TIERS if host in cluster.group(name)]
         endpoints = endpoints_of(tiers, cluster.variable("application"))
