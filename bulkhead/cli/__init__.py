@@ -10,7 +10,7 @@ import gc
 
 from invoke.collection import Collection
 
-from bulkhead.cli import app, cloud, db, host, lb, logs, project, restores, volume_backups
+from bulkhead.cli import alerts, app, cloud, db, host, lb, logs, project, restores, volume_backups
 from bulkhead.cli import operations as on
 
 # Most objects are modules, which live to the end. Searching them for garbage is a tenth of a short command.
@@ -40,6 +40,8 @@ namespace = Collection(
     project.check,
     project.converge,
     restores.recover,
+    alerts.silence,
+    alerts=alerts.collection,
     app=app.collection,
     cloud=cloud.collection,
     host=host.collection,
@@ -57,6 +59,7 @@ COMMANDS = {
     "Start": ("new", "app.inspect", "secrets", "check", "converge", "lab.up", "lab.down"),
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
     "Look": ("status", "logs", "dashboard", "queues", "volumes", "releases", "ledger", "lb.invariants"),
+    "Alerts": ("alerts.test", "silence"),
     "Releases": ("deploy", "rollback", "app.run"),
     "Hosts": (
         "patch",
