@@ -282,6 +282,7 @@ _RECORDS = (
         step=110,
         prefix="monitor",
         units=("prometheus.service", "prometheus-alertmanager.service"),
+        facts=("prometheus", "alertmanager"),
         disks={"/var/lib/prometheus": "metrics"},
         ports=(Port(9094, ("monitors",), "Alertmanager's cluster"),),
         metrics=(PROMETHEUS, ALERTMANAGER),

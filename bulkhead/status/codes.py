@@ -14,7 +14,7 @@ NOTICE = "notice"  # routine maintenance; the cluster is healthy
 
 # Groups of config/tiers.py, and Ansible's group of every host.
 ALL, LB, APP, DB, MQ = "all", "load_balancers", "app_servers", "databases", "brokers"
-CACHE, WORK, FILER, BACKUP = "caches", "workers", "filers", "backups"
+CACHE, WORK, FILER, BACKUP, MONITOR = "caches", "workers", "filers", "backups", "monitors"
 
 
 @unique
@@ -189,3 +189,14 @@ class Code(Enum):
     volume_write_slow = WARNING, FILER, "A small write to a volume takes more than 200 ms"
     volume_full = WARNING, FILER, "A volume has reached its quota"
     volume_inodes_low = WARNING, FILER, "A volume has used more than 90 % of its inodes"
+
+    monitor_no_receiver = WARNING, MONITOR, "No receiver is configured, so alerts reach no one"
+    monitor_no_heartbeat = NOTICE, MONITOR, "No heartbeat is configured, so failed monitors go unnoticed"
+    monitor_notifications_failing = WARNING, MONITOR, "The last notification to a receiver failed"
+    monitor_unresponsive = WARNING, MONITOR, "Prometheus or Alertmanager runs but does not respond"
+    monitor_target_down = WARNING, MONITOR, "A monitor has not scraped a healthy host's target for 5 min"
+    monitor_rules_failing = WARNING, MONITOR, "Prometheus cannot load or evaluate its rules"
+    monitor_alerts_lost = WARNING, MONITOR, "Alertmanager receives no alerts from Prometheus"
+    monitor_partitioned = WARNING, MONITOR, "The Alertmanagers cannot reach each other"
+    monitor_outdated = WARNING, MONITOR, "A monitor's targets or receivers differ from the inventory"
+    alerts_silenced = NOTICE, MONITOR, "A silence is active"

@@ -25,6 +25,7 @@ from bulkhead.cluster import (
     haproxy,
     history,
     lock,
+    monitor_state,
     patroni,
     rabbitmq,
     valkey,
@@ -163,6 +164,8 @@ class Node:
     fenced: FencedHost | None = None  # then it counts as unreachable, whatever it reports
     updates: Updates | None = None
     traffic: Mapping[str, Mapping[str, Any]] | None = None  # by pool; see Window.summary()
+    prometheus: monitor_state.Prometheus | None = None
+    alertmanager: monitor_state.Alertmanager | None = None
 
     @property
     def outdated(self) -> bool:
@@ -375,6 +378,8 @@ def parse_node(name: str, raw: Mapping[str, Any]) -> Node:
         has_data=part("fence", lambda reported: bool(reported["has_data"])),
         updates=part("updates", lambda report: Updates(**report)),
         traffic=part("traffic", dict),
+        prometheus=part("prometheus", monitor_state.parse_prometheus),
+        alertmanager=part("alertmanager", monitor_state.parse_alertmanager),
         version=raw["parts"].get("version"),
         unknown=unknown,
         late=dict(raw.get("late", {})),

@@ -25,6 +25,7 @@ from bulkhead.status import (
     hosts,
     logins,
     membership,
+    monitors,
     operations,
     pools,
     queues,
@@ -128,6 +129,7 @@ def view(inventory: Inventory, facts: Facts) -> View:
         "updates": updates.updates(judge),
     }
     drift.drift(judge)
+    monitors.monitors(judge)
     return View(
         environment=inventory.environment_name,
         sources=inventory.sources,
