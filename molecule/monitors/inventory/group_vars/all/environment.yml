@@ -1,7 +1,7 @@
 ---
 environment_name: monitors
 internal_network: 198.18.41.0/24
-node_memory_megabytes: 1536
+node_memory_megabytes: 2048
 node_networks:
   - {interface: eth0, network: 198.18.41.0/24}
 virtual_addresses:
