@@ -1,7 +1,7 @@
 """Ansible module: etcd's users, one prefix for each, and authentication enabled.
 
-A user has a role of the same name, and the role has one permission: to read and write below the prefix. A
-password is compared by signing in with it.
+A user has a role of the same name, and the role has one permission: to read, or to read and write, below
+the prefix. A password is compared by signing in with it.
 """
 
 from __future__ import annotations
@@ -33,6 +33,7 @@ OPTIONS: dict[str, Any] = {
             "name": {"type": "str", "required": True},
             "password": {"type": "str", "required": True, "no_log": True},
             "prefix": {"type": "str", "required": True},
+            "read_only": {"type": "bool", "default": False},
         },
     },
     "remove_old": {"type": "list", "elements": "str", "default": []},
@@ -63,7 +64,7 @@ class Access:
             self._do("add user root", "auth/user/add", name="root", password=root_password)
         self._grant("root", "root")
         for user in users:
-            self._role(user["name"], user["prefix"])
+            self._role(user["name"], user["prefix"], read_only=bool(user.get("read_only")))
             self._user(user["name"], user["password"], enabled)
         if not enabled:
             self._do("enable authentication", "auth/enable")
@@ -76,8 +77,10 @@ class Access:
                 self._do(f"remove user {user}", "auth/user/delete", name=user)
                 self._do(f"remove role {user}", "auth/role/delete", role=user)
 
-    def _role(self, name: str, prefix: str) -> None:
-        wanted = {"permType": "READWRITE", "key": encode(prefix), "range_end": encode(end_of(prefix))}
+    def _role(self, name: str, prefix: str, *, read_only: bool = False) -> None:
+        wanted = {"key": encode(prefix), "range_end": encode(end_of(prefix))}
+        if not read_only:  # etcd omits the default type, READ
+            wanted["permType"] = "READWRITE"
         if name not in self._roles:
             self._do(f"add role {name}", "auth/role/add", name=name)
             granted = []

@@ -75,6 +75,10 @@ argument_specs:
             type: str
             required: true
             description: The user can read and write only keys with this prefix. It ends with a slash.
+          read_only:
+            type: bool
+            default: false
+            description: Whether the user can only read.
       etcd_heartbeat_milliseconds:
         type: int
         default: 150
