@@ -16,6 +16,7 @@ SOURCES = Path(bulkhead.node.__file__).parent
 PROGRAMS = "/usr/local/lib/bulkhead"
 PACKAGE = "bulkhead/node"
 SENT_ONLY = "probes"  # operations send these over SSH
+ALSO_INSTALLED = ("__init__.py", "logins.py", "node.py")  # the probes that node/metrics imports
 
 # The whole package is replaced with any of its programs. A service has to restart only when something that it
 # loads has changed, so a digest of that makes its launcher change then.
@@ -65,7 +66,7 @@ def node_programs(names: Sequence[str] | Mapping[str, Any]) -> list[dict[str, An
 def modules() -> list[str]:
     """The files of the package, by their path in it."""
     files = (path.relative_to(SOURCES) for path in SOURCES.rglob("*.py"))
-    return sorted(str(file) for file in files if file.parts[0] != SENT_ONLY)
+    return sorted(str(file) for file in files if file.parts[0] != SENT_ONLY or file.name in ALSO_INSTALLED)
 
 
 def launcher(name: str) -> str:

@@ -27,6 +27,18 @@ def tier_hosts(context: Any, groups: Mapping[str, Sequence[str]], **fields: Any)
     return list(dict.fromkeys(host for name in names for host in groups.get(name, ())))
 
 
+@pass_context
+def tier_values(context: Any, groups: Mapping[str, Sequence[str]], field: str, host: str = "") -> list[Any]:
+    """The values of a field in the records of a host's tiers: `groups | tier_values('units', host)`. Without
+    a host, in those of all tiers that have hosts."""
+    values: list[Any] = []
+    for group, tier in TIERS.items():
+        hosts = tier_hosts(context, groups, group=group)
+        if (host in hosts if host else hosts) and (value := getattr(tier, field)):
+            values += value if isinstance(value, tuple) else [value]
+    return list(dict.fromkeys(values))
+
+
 class FilterModule:
     def filters(self) -> dict[str, Callable[..., Any]]:
-        return {"tier_hosts": tier_hosts}
+        return {"tier_hosts": tier_hosts, "tier_values": tier_values}

@@ -13,3 +13,6 @@ exporters_statements: 40
 # Directory of the node's key and certificates, and the group that can read the key (role pki).
 exporters_pki_directory: /etc/bulkhead/pki
 exporters_pki_group: bulkhead-pki
+
+# The only collector that needs no settings. group_vars/all/metrics.yml derives the others from the host's tiers.
+exporters_collectors: {certificates: {}}

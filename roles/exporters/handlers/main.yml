@@ -9,3 +9,10 @@
   loop_control:
     index_var: __exporters_index
   when: not ansible_check_mode and __exporters_install is defined and __exporters_install is not failed
+
+- name: Restart bulkhead-metrics
+  ansible.builtin.systemd_service:
+    name: bulkhead-metrics.service
+    state: restarted
+    daemon_reload: true
+  when: not ansible_check_mode

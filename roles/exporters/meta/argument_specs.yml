@@ -5,6 +5,7 @@ argument_specs:
     description:
       - Installs Debian's exporters for the host, PostgreSQL and PgBouncer. They use TLS, and accept only the
         certificates of the monitors.
+      - Installs C(bulkhead-metrics.service), which exports the facts that only Bulkhead knows.
       - Removes the exporters that the host no longer needs, and Prometheus from a former monitor. It leaves packages
         alone that it has not configured.
     options:
@@ -17,6 +18,10 @@ argument_specs:
         type: dict
         default: {prometheus-node-exporter: 9100}
         description: The port of each exporter of this host, by Debian package.
+      exporters_collectors:
+        type: dict
+        default: {certificates: {}}
+        description: The settings of each collector of C(bulkhead-metrics.service) on this host. They contain passwords.
       exporters_address:
         type: str
         default: "{{ node_address }}"

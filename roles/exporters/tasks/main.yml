@@ -14,3 +14,6 @@
 
 - name: Service
   ansible.builtin.import_tasks: service.yml
+
+- name: Facts
+  ansible.builtin.import_tasks: facts.yml

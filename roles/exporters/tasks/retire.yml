@@ -5,6 +5,10 @@
     name: "{{ __exporters_obsolete }}"
     state: absent
 
+- name: Remove bulkhead-metrics
+  ansible.builtin.import_tasks: facts_absent.yml
+  when: exporters_monitors | length == 0
+
 # The directories come last, so that an interrupted run is repeated.
 - name: Remove the units and the settings
   ansible.builtin.file:

@@ -3,10 +3,12 @@
 etcd_members: "{{ groups[databases_group] | node_servers(hostvars) }}"
 etcd_cluster_token: bulkhead-{{ environment_name }}
 etcd_old_patroni: "{{ postgres_patroni | default('debian') == 'debian' }}"
-etcd_users: "{{ __etcd_users + (__etcd_cache_users if groups[caches_group] | default([]) | length > 0 else []) }}"
+etcd_users: >-
+  {{ __etcd_users + (__etcd_cache_users if groups[caches_group] | default([]) | length > 0 else [])
+     + ([metrics_etcd_user] if groups | tier_hosts(group='monitors') | length > 0 else []) }}
 etcd_previous_root_passwords: >-
   {{ previous_passwords | previous_logins('etcd_root_password', 'root') | map(attribute='password') }}
-etcd_login_names: [patroni, scheduler, cache]
+etcd_login_names: [patroni, scheduler, cache, metrics]
 __etcd_users:
   - {name: "patroni{{ login_suffix }}", password: "{{ etcd_patroni_password }}", prefix: /service/}
   - {name: operator, password: "{{ etcd_operator_password }}", prefix: /bulkhead/}

@@ -1,0 +1,1 @@
+"""bulkhead-metrics.service: facts that no exporter has, as a text file for the node exporter."""

@@ -1,0 +1,113 @@
+"""Collectors for the application: its release, services, logins and tasks, and its public addresses."""
+
+from __future__ import annotations
+
+import http.client
+import socket
+import ssl
+import time
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from bulkhead.node.application import health, task_metrics
+from bulkhead.node.application.process import RUNS
+from bulkhead.node.metrics.gauges import Sample, gauge
+from bulkhead.node.probes import logins as login_probes
+from bulkhead.node.probes import node
+from bulkhead.node.release import host
+from bulkhead.node.release.listing import listing
+
+RUNNING = "active/running"
+# Status messages to systemd (docs/workers.md).
+HOLDS_LEASE, NO_BROKER = "holds the lease", "no broker"
+ENDPOINT_SECONDS = 5
+
+
+def pools(settings: Mapping[str, Mapping[str, Any]]) -> Iterator[Sample]:
+    for name, pool in settings.items():
+        yield gauge("pool_min_healthy", pool.get("min_healthy", 1), pool=name)
+
+
+def release(settings: node.Settings) -> Iterator[Sample]:
+    this = host.load()
+    report = listing(this)
+    yield gauge("release_info", 1, release=report["current"] or "")
+    if settings["is_worker"]:
+        yield gauge("worker_drained", report["drained"] is not None)
+    if not report["current"]:
+        return
+    wanted = this.wanted
+    for service in this.services:
+        kind, name = service.kind, service.name
+        # Of any release: during a deploy, two run side by side.
+        releases = [release for release, state in report[kind][name]["running"].items() if state == RUNNING]
+        statuses = [report["said"].get(service.unit(release), "") for release in releases]
+        if service in wanted:
+            yield gauge("service_up", bool(releases), kind=kind, name=name)
+        if kind == "queues" and statuses:
+            yield gauge(
+                "worker_connected", not all(text.startswith(NO_BROKER) for text in statuses), queue=name
+            )
+        if kind in ("beat", "singles"):
+            is_held = any(text == RUNS or text.startswith(HOLDS_LEASE) for text in statuses)
+            yield gauge("lease_held", is_held, kind=kind, name=name)
+    if report["drained"] is None:
+        yield from _timers(report["timers"], settings["host"])
+
+
+def _timers(timers: Mapping[str, Any], this_host: str) -> Iterator[Sample]:
+    for name, timer in timers.items():
+        last = timer["last"] or {}
+        is_unfinished = last.get("host") == this_host and "said" not in last
+        yield gauge("timer_enabled", timer["waits"], timer=name)
+        yield gauge("timer_interrupted", is_unfinished and not timer["runs"], timer=name)
+
+
+def logins(settings: node.Settings) -> Iterator[Sample]:
+    """The probes read the application's settings on every run, so they follow a rotation."""
+    for probe in settings["probes"]:
+        reason = getattr(login_probes, probe)(settings)
+        yield gauge("login_refused", reason is not None, service=probe.removesuffix("_login"))
+
+
+def tasks(settings: node.Settings) -> str:
+    return task_metrics.exposition(settings["group"])
+
+
+def endpoints(settings: node.Settings) -> Iterator[Sample]:
+    """Requests the readiness path through every public address, as `bulkhead status` does."""
+    # The directory, because the system's bundle takes longer to load than the requests.
+    context = ssl.create_default_context(
+        cafile=node.PKI + "ca.crt", capath=ssl.get_default_verify_paths().capath
+    )
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # an operator's CA may lack extensions that it requires
+
+    def check(endpoint: Mapping[str, str]) -> list[Sample]:
+        started = time.monotonic()
+        is_up = _responds(endpoint["address"], context, settings)
+        return [
+            gauge("endpoint_up", is_up, name=endpoint["name"]),
+            gauge("endpoint_response_seconds", round(time.monotonic() - started, 4), name=endpoint["name"]),
+        ]
+
+    with ThreadPoolExecutor() as pool:
+        for samples in pool.map(check, settings["addresses"]):
+            yield from samples
+
+
+def _responds(address: str, context: ssl.SSLContext, settings: node.Settings) -> bool:
+    name = settings["public_name"] or address
+    headers = {"Host": health.host_header(name), "User-Agent": "bulkhead-metrics"}
+    connection = http.client.HTTPConnection(name)
+    try:
+        with socket.create_connection((address, settings["port"]), ENDPOINT_SECONDS) as plain:
+            connection.sock = context.wrap_socket(plain, server_hostname=name)
+        connection.request("GET", settings["path"] or health.ANY_PAGE, headers=headers)
+        response = connection.getresponse()
+        response.read(1 << 20)  # HAProxy would log an aborted request
+        return health.is_good(response.status, stated=bool(settings["path"]))
+    except (OSError, http.client.HTTPException):
+        return False
+    finally:
+        connection.close()

@@ -1,0 +1,74 @@
+"""Collectors for a host's units, certificates, VIPs, cache and database disk."""
+
+from __future__ import annotations
+
+import functools
+import glob
+import ipaddress
+import json
+import ssl
+import subprocess
+from collections.abc import Iterator
+
+from bulkhead.node.caches.valkey import StoppedError, Valkey
+from bulkhead.node.caches.valkey_member import SETTINGS as VALKEY_SETTINGS
+from bulkhead.node.metrics.gauges import Sample, gauge
+from bulkhead.node.probes import node
+
+DATABASE_DIRECTORIES = ("/var/lib/postgresql/*/*", "/var/lib/postgresql/*/*/pg_wal")
+
+
+def units(settings: node.Settings) -> Iterator[Sample]:
+    report = node.units(settings)
+    for unit, state in report["services"].items():
+        yield gauge("unit_active", state in ("active", "reloading"), unit=unit)
+    for unit in report["failed"]:
+        yield gauge("unit_failed", 1, unit=unit)
+
+
+def certificates(settings: node.Settings) -> Iterator[Sample]:
+    """Whichever expires first of each kind. Services may still use a `.previous` file (role pki)."""
+    files = {name: node.CERTIFICATE.findall(text) for name, text in node.certificates(settings).items()}
+    chain = [*files["node.crt"], *files.get("node.crt.previous", ())]
+    # The first one is the cluster's CA. The others may be about to be removed.
+    authorities = [*files["ca.crt"][:1], *files.get("ca.crt.previous", ())[:1]]
+    for kind, candidates in (("host", chain), ("ca", authorities)):
+        expiry, start = min(map(_validity, candidates))
+        yield gauge("certificate_start_timestamp_seconds", start, kind=kind)
+        yield gauge("certificate_expiry_timestamp_seconds", expiry, kind=kind)
+
+
+@functools.lru_cache(maxsize=32)
+def _validity(certificate: str) -> tuple[float, float]:
+    """The expiry and the start. The standard library has no parser for certificates."""
+    command = ["openssl", "x509", "-noout", "-enddate", "-startdate"]
+    output = subprocess.run(command, input=certificate, capture_output=True, text=True, check=True).stdout
+    expiry, start = (ssl.cert_time_to_seconds(line.partition("=")[2]) for line in output.splitlines())
+    return expiry, start
+
+
+def vips(settings: node.Settings) -> Iterator[Sample]:
+    assigned = set(map(ipaddress.ip_address, node.addresses(settings)))
+    blocked = {*node.holds(settings), *node.given_up(settings)}
+    for vip in settings["addresses"]:
+        name = vip["name"]
+        yield gauge("vip_assigned", ipaddress.ip_interface(vip["address"]).ip in assigned, name=name)
+        yield gauge("vip_preferred", vip["owner"] == settings["host"], name=name)
+        yield gauge("vip_blocked", name in blocked, name=name)
+
+
+def cache(_settings: node.Settings) -> Iterator[Sample]:
+    login = json.loads(VALKEY_SETTINGS.read_text())  # on every run, because a rotation changes it
+    try:
+        info = Valkey(login["user"], login["password"]).look()
+    except StoppedError:
+        return  # unit_active reports that
+    yield gauge("cache_primary", info.leads)
+    yield gauge("cache_in_sync", info.leads or info.hears_primary)
+    yield gauge("cache_memory_bytes", int(info.facts["used_memory"]))
+    yield gauge("cache_memory_limit_bytes", int(info.facts["maxmemory"]))
+
+
+def database_space(_settings: node.Settings) -> Iterator[Sample]:
+    if paths := [path for pattern in DATABASE_DIRECTORIES for path in glob.glob(pattern)]:
+        yield gauge("database_free_bytes", min(node.usage(path)["space"]["free"] for path in paths))

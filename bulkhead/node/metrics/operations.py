@@ -1,0 +1,103 @@
+"""Collector for the environment's lock and ledger (bulkhead/cluster/lock.py and ledger.py write them)."""
+
+from __future__ import annotations
+
+import calendar
+import json
+import re
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from bulkhead.node.etcd_gateway import Gateway, decode, encode, end_of
+from bulkhead.node.metrics.gauges import Sample, gauge
+from bulkhead.node.probes import node
+
+LOCK = "/bulkhead/lock"
+RECENT = 20  # operations
+SUMMARY_CHARACTERS = 80
+
+Entry = Mapping[str, Any]
+
+
+@dataclass
+class Operation:
+    first: Entry
+    last: Entry
+
+
+class Ledger:
+    """Keeps its session, because a login is a write for etcd, and reads only new entries."""
+
+    def __init__(self) -> None:
+        self._gateway: Gateway | None = None
+        self._operations: dict[int, Operation] = {}  # by the revision of their lock
+        self._next_key = node.LEDGER
+
+    def collect(self, settings: node.Settings) -> list[Sample]:
+        # After an error the session is gone, and so is the cache: etcd may have been restored or rebuilt.
+        gateway, self._gateway = self._gateway or self._connect(settings), None
+        # The lock first: an operation records its end before it releases the lock.
+        locks = gateway.call("kv/range", key=encode(LOCK)).get("kvs", [])
+        for pair in _entries(gateway, self._next_key):
+            entry = json.loads(decode(pair["value"]))
+            self._operations.setdefault(_revision(pair), Operation(entry, entry)).last = entry
+            self._next_key = decode(pair["key"]) + "\0"
+        self._operations = dict(sorted(self._operations.items())[-RECENT:])
+        self._gateway = gateway
+        return [*self._marks(), *(self._running(locks[0]) if locks else self._interrupted())]
+
+    def _connect(self, settings: node.Settings) -> Gateway:
+        gateway = Gateway(settings["endpoint"], node.PKI + "ca.crt", node.LIMIT_SECONDS)
+        gateway.sign_in(settings["user"], settings["password"])
+        keys = {_revision(pair): pair["key"] for pair in _entries(gateway, node.LEDGER, keys_only=True)[::-1]}
+        self._operations = {}
+        self._next_key = decode(keys[sorted(keys)[-RECENT:][0]]) if keys else node.LEDGER
+        return gateway
+
+    def _marks(self) -> Iterator[Sample]:
+        for revision, operation in self._operations.items():
+            first, last = operation.first, operation.last
+            if first["event"] == "ended":
+                continue  # it had nothing to do
+            subjects = [first.get("release"), *(first.get("hosts") or [first.get("host")])]
+            summary = " ".join(map(str, filter(None, subjects)))[:SUMMARY_CHARACTERS]
+            labels = {"operation": _command(first["operation"]), "id": str(revision), "summary": summary}
+            yield gauge("operation_start_timestamp_seconds", _seconds(first["at"]), **labels)
+            if last["event"] == "ended":
+                yield gauge("operation_end_timestamp_seconds", _seconds(last["at"]), **labels)
+
+    def _running(self, lock: Mapping[str, str]) -> Iterator[Sample]:
+        holder = json.loads(decode(lock["value"]))
+        operation = self._operations.get(int(lock["create_revision"]))
+        command = _command(holder["operation"])
+        step = _seconds(operation.last["at"] if operation else holder["since"])
+        yield gauge("operation_running", 1, operation=command)
+        yield gauge("operation_step_timestamp_seconds", step, operation=command)
+
+    def _interrupted(self) -> Iterator[Sample]:
+        for operation in list(self._operations.values())[-1:]:
+            if operation.last["event"] != "ended":
+                yield gauge("operation_interrupted", 1, operation=_command(operation.first["operation"]))
+
+
+def _entries(gateway: Gateway, start: str, *, keys_only: bool = False) -> list[dict[str, str]]:
+    response = gateway.call(
+        "kv/range", key=encode(start), range_end=encode(end_of(node.LEDGER)), keys_only=keys_only
+    )
+    return list(response.get("kvs", []))
+
+
+def _revision(pair: Mapping[str, str]) -> int:
+    return int(decode(pair["key"]).split("/")[-2])
+
+
+def _command(operation: str) -> str:
+    """The command's name, without its operands and options."""
+    return re.sub(r"^--environment \S+ ", "", operation).partition(" ")[0]
+
+
+def _seconds(utc: str) -> int:
+    """The lock and the ledger format times differently."""
+    return calendar.timegm(time.strptime(utc[:19].replace("T", " "), "%Y-%m-%d %H:%M:%S"))

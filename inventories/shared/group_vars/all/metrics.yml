@@ -1,0 +1,78 @@
+---
+# The collectors of bulkhead-metrics.service on this host (bulkhead/node/metrics/commands.py), or none to disable one.
+exporters_collectors:
+  units:
+    services: >-
+      {{ groups | tier_values('units', inventory_hostname)
+         + (['pgbouncer.service'] if __metrics_is_database and application.pooling | default('', true) else [])
+         + (['bulkhead-cloud-addresses.service'] if keepalived_cloud_addresses | default([]) else []) }}
+  certificates: {}
+  vips: "{{ {'host': inventory_hostname, 'addresses': virtual_addresses} if __metrics_is_balancer else none }}"
+  pools: "{{ __metrics_pools if __metrics_is_balancer else none }}"
+  endpoints: "{{ __metrics_endpoints if inventory_hostname in groups | tier_hosts(group='monitors') else none }}"
+  release: "{{ {'host': inventory_hostname, 'is_worker': __metrics_is_worker} if __metrics_gets_releases else none }}"
+  logins: "{{ __metrics_logins if __metrics_runs_code else none }}"
+  tasks: "{{ {'group': application.name} if __metrics_is_worker else none }}"
+  volumes: "{{ __metrics_volumes if __metrics_runs_code and __metrics_volumes.volumes else none }}"
+  database_space: "{{ {} if __metrics_is_database else none }}"
+  operations: "{{ __metrics_operations if __metrics_is_database else none }}"
+  backups: "{{ {'enabled': __metrics_has_backups} if __metrics_is_database else none }}"
+  backup_space: >-
+    {{ {'host': inventory_hostname}
+       if __metrics_has_backups and inventory_hostname in pgbackrest_hosts | map(attribute='name') else none }}
+  volume_backups: "{{ __metrics_volume_backups if volume_backups_volumes else none }}"
+  queue_limits: "{{ __metrics_queue_limits if __metrics_is_broker else none }}"
+  queues: "{{ __metrics_queues if __metrics_is_broker else none }}"
+  cache: "{{ {} if inventory_hostname in groups | tier_hosts(group='caches') else none }}"
+
+# Reads the operations' lock and ledger. The password is derived, so that it needs no secret of its own. As with other
+# users, a rotation adds a new one and removes the old one at the end of the converge.
+metrics_etcd_user:
+  name: metrics{{ login_suffix }}
+  password: "{{ ('metrics ' ~ etcd_operator_password) | hash('sha256') }}"
+  prefix: /bulkhead/
+  read_only: true
+
+__metrics_is_balancer: "{{ inventory_hostname in groups | tier_hosts(group='load_balancers') }}"
+__metrics_is_database: "{{ inventory_hostname in groups | tier_hosts(group='databases') }}"
+__metrics_is_broker: "{{ inventory_hostname in groups | tier_hosts(group='brokers') }}"
+__metrics_is_worker: "{{ inventory_hostname in groups | tier_hosts(group='workers') }}"
+__metrics_runs_code: "{{ inventory_hostname in groups | tier_hosts(runs_application=true) }}"
+# A deploy leaves out workers that have nothing to run.
+__metrics_gets_releases: >-
+  {{ inventory_hostname in groups | tier_hosts(group='app_servers')
+     or (__metrics_is_worker
+         and ['queues', 'beat', 'processes', 'timers'] | map('extract', application | described) | select | list != [])
+  }}
+__metrics_has_backups: "{{ pgbackrest_key | length > 0 and (pgbackrest_s3 or pgbackrest_hosts) | length > 0 }}"
+
+__metrics_pools: "{{ (application | described).pools }}"
+__metrics_endpoints:
+  addresses: >-
+    {{ virtual_addresses | selectattr('kind', 'eq', 'public') | list
+       + ([{'name': 'public', 'address': public_endpoint}] if public_endpoint | default('', true) else []) }}
+  port: 443
+  public_name: "{{ (public_names + ['']) | first }}"
+  path: "{{ application.health.ready | default('', true) }}"
+__metrics_logins:
+  probes: "{{ groups | tier_values('login') }}"
+  environment_file: /etc/{{ application.name }}/environment
+__metrics_volumes:
+  host: "{{ inventory_hostname }}"
+  user: "{{ application.name }}"
+  volumes: "{{ volumes | default([], true) | selectattr('state', 'eq', 'active') | list }}"
+__metrics_operations:
+  endpoint: "{{ node_address }}:2379"
+  user: "{{ metrics_etcd_user.name }}"
+  password: "{{ metrics_etcd_user.password }}"
+__metrics_volume_backups:
+  volumes: "{{ volume_backups_volumes | map(attribute='id') | list }}"
+  repositories: "{{ volume_backup_stores | map(attribute='name') | list }}"
+__metrics_queue_limits: "{{ application | queues | items2dict(key_name='name', value_name='time_limit_seconds') }}"
+__metrics_queues:
+  node_address: "{{ node_address }}"
+  virtual_host: "{{ application.name }}"
+  queues: "{{ __metrics_queue_limits | list }}"
+  secrets:
+    rabbitmq_operator_password:
+      - {name: "operator{{ login_suffix }}", password: "{{ rabbitmq_operator_password }}"}

@@ -1,0 +1,29 @@
+---
+# `converge monitors` does not run role etcd. A dry run of that role shows this change.
+- name: Create the user in etcd that reads the operations' lock
+  ansible.builtin.include_role:
+    name: etcd
+    tasks_from: access.yml
+  when: exporters_collectors.operations | default(none) is not none and not ansible_check_mode
+
+- name: Write bulkhead-metrics and its settings
+  bulkhead_files:
+    files:
+      - "{{ {'metrics': 'Restart bulkhead-metrics'} | node_programs }}"
+      - path: "{{ __exporters_directory }}/collectors.json"
+        content: "{{ exporters_collectors | to_nice_json }}\n"
+        mode: "0600"
+        secret: true
+        notify: Restart bulkhead-metrics
+      - path: /etc/systemd/system/bulkhead-metrics.service
+        template: bulkhead-metrics.service.j2
+        mode: "0644"
+        notify: Restart bulkhead-metrics
+  register: __exporters_metrics_files
+
+- name: Start bulkhead-metrics
+  bulkhead_service:
+    name: bulkhead-metrics.service
+    state: started
+    enabled: true
+  when: not (ansible_check_mode and __exporters_metrics_files is changed)

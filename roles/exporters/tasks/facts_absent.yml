@@ -1,0 +1,19 @@
+---
+- name: Look for the unit of bulkhead-metrics
+  ansible.builtin.stat:
+    path: /etc/systemd/system/bulkhead-metrics.service
+  register: __exporters_metrics_unit
+
+# It deletes its text file when it stops.
+- name: Stop bulkhead-metrics
+  ansible.builtin.systemd_service:
+    name: bulkhead-metrics.service
+    state: stopped
+    enabled: false
+  when: __exporters_metrics_unit.stat.exists
+
+- name: Remove its unit and launcher
+  bulkhead_files:
+    files:
+      - path: [/etc/systemd/system/bulkhead-metrics.service, /usr/local/lib/bulkhead/metrics]
+        absent: true
