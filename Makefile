@@ -73,6 +73,7 @@ docs: env ## Generate docs/roles.md and the tables in docs/application.md and do
 	@.venv/bin/python scripts/status-codes
 	.venv/bin/python scripts/application_reference.py
 	.venv/bin/python scripts/tier_reference.py
+	.venv/bin/python scripts/alert_reference.py
 
 .PHONY: env
 env:

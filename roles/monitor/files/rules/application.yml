@@ -1,0 +1,164 @@
+---
+# Requests, pools and releases.
+groups:
+  - name: bulkhead-application
+    rules:
+      - alert: PoolErrors
+        expr: |
+          sum by (environment, pool) (increase(bulkhead_requests_failed_total[5m])) >= 10
+          and sum by (environment, pool) (rate(bulkhead_requests_failed_total[5m]))
+            > 0.02 * sum by (environment, pool) (rate(bulkhead_requests_total[5m]))
+        labels: {severity: critical, code: pool_errors}
+        annotations:
+          summary: About {{ $value | printf "%.0f" }} requests to pool {{ $labels.pool }} failed in 5 min
+          command: bulkhead --environment {{ $labels.environment }} logs --errors --pool {{ $labels.pool }} --since 10m
+          description: >-
+            At least 10 requests to a pool failed in the last 5 min, and more than 2 %. The log has the tracebacks, and
+            `status` the failing paths. If a deploy caused it, run `bulkhead rollback`.
+          runbook_url: docs/alerts.md#poolerrors
+
+      - alert: PathFailing
+        expr: max by (environment, pool) (bulkhead_failing_paths) > 0
+        for: 1m
+        labels: {severity: warning, code: path_failing}
+        annotations:
+          summary: Most requests for a path of pool {{ $labels.pool }} fail
+          command: bulkhead --environment {{ $labels.environment }} logs --errors --pool {{ $labels.pool }} --since 10m
+          description: >-
+            Most requests for one path fail, and at least 10 in 5 min on one load balancer. On a busy site, PoolErrors
+            would miss that. `status` names the path.
+          runbook_url: docs/alerts.md#pathfailing
+
+      - alert: PoolDown
+        expr: |
+          min by (environment, pool) (label_replace(
+            haproxy_backend_active_servers{proxy=~"pool_[^:]+"}, "pool", "$1", "proxy", "pool_(.+)"
+          )) == 0
+        for: 1m
+        labels: {severity: critical, code: pool_down}
+        annotations:
+          summary: Pool {{ $labels.pool }} has no working server
+          command: bulkhead --environment {{ $labels.environment }} logs --errors --pool {{ $labels.pool }} --since 10m
+          description: >-
+            A load balancer has no working server for a pool, so users get errors. If the log is empty, run `bulkhead
+            status`: the servers may be down or drained.
+          runbook_url: docs/alerts.md#pooldown
+
+      - alert: PoolDegraded
+        expr: |
+          0 < min by (environment, pool) (label_replace(
+            haproxy_backend_active_servers{proxy=~"pool_[^:]+"}, "pool", "$1", "proxy", "pool_(.+)"
+          )) < max by (environment, pool) (bulkhead_pool_min_healthy)
+        for: 2m
+        labels: {severity: warning, code: pool_degraded, operations: suppress}
+        annotations:
+          summary: Pool {{ $labels.pool }} has only {{ $value }} working servers
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: A pool has fewer working servers than its `min_healthy`. Bring back or undrain a server.
+          runbook_url: docs/alerts.md#pooldegraded
+
+      - alert: PoolSaturated
+        expr: |
+          sum by (environment, pool) (rate(bulkhead_request_queue_seconds_total[2m]))
+            / sum by (environment, pool) (rate(bulkhead_requests_total[2m])) > 0.5
+        for: 5m
+        labels: {severity: warning, code: pool_saturated}
+        annotations:
+          summary: Requests to pool {{ $labels.pool }} wait {{ $value | humanizeDuration }} for a thread
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            Requests wait more than 0.5 s for a thread on average. `status` shows the slowest paths. Speed them up, move
+            them to a pool of their own, or add workers or hosts.
+          runbook_url: docs/alerts.md#poolsaturated
+
+      - alert: ServerDown
+        expr: |
+          count by (environment, host) (label_replace(
+            haproxy_server_status{proxy=~"pool_[^:]+", state="DOWN"} == 1, "host", "$1", "server", "(.+)"
+          ))
+          unless on (environment, host) up{job="node"} == 0
+        for: 1m
+        labels: {severity: warning, code: server_down, operations: suppress}
+        annotations:
+          summary: "{{ $labels.host }} fails its health checks"
+          command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --errors --since 10m
+          description: >-
+            A host is up, but fails a load balancer's health check in at least one pool. The other servers take its
+            requests. `status` names the pools.
+          runbook_url: docs/alerts.md#serverdown
+
+      - alert: ServerDrained
+        expr: |
+          count by (environment, host) (label_replace(
+            haproxy_server_status{proxy=~"pool_[^:]+", state=~"DRAIN|MAINT"} == 1, "host", "$1", "server", "(.+)"
+          ))
+        for: 4h
+        labels: {severity: warning, code: server_drained, operations: suppress}
+        annotations:
+          summary: "{{ $labels.host }} is still drained"
+          command: bulkhead --environment {{ $labels.environment }} undrain {{ $labels.host }}
+          description: >-
+            An application server is drained or in maintenance on a load balancer. Undrain it, or silence the alert if
+            the work goes on.
+          runbook_url: docs/alerts.md#serverdrained
+
+      - alert: ReleaseMissing
+        expr: |
+          count by (environment) (bulkhead_release_info{release=""})
+          unless on (environment) bulkhead_release_info{release!=""}
+        for: 1m
+        labels: {severity: critical, code: release_missing}
+        annotations:
+          summary: No release is deployed
+          command: bulkhead --environment {{ $labels.environment }} deploy
+          description: No host has a release. This is normal in a new cluster until the first deploy.
+          runbook_url: docs/alerts.md#releasemissing
+
+      - alert: ReleaseMismatch
+        expr: count by (environment) (count by (environment, release) (bulkhead_release_info)) > 1
+        for: 15m
+        labels: {severity: warning, code: release_mismatch, operations: suppress}
+        annotations:
+          summary: Hosts run {{ $value }} different releases
+          command: bulkhead --environment {{ $labels.environment }} releases
+          description: >-
+            Application servers and workers have different releases, or one has none. Finish the deploy with `bulkhead
+            deploy --resume`, or run `bulkhead rollback`.
+          covers: worker_release_missing worker_release_mismatch
+          runbook_url: docs/alerts.md#releasemismatch
+
+      - alert: DatabaseLoginRefused
+        expr: bulkhead_login_refused{service="database"} == 1
+        for: 90s
+        labels: {severity: critical, code: database_login_refused}
+        annotations:
+          summary: PostgreSQL refuses the application's login from {{ $labels.host }}
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            PostgreSQL refuses the login in a host's settings, or its certificate is not trusted. `status` shows the
+            server's message. After a password rotation, converge all hosts. "Too many clients" is a refusal too.
+          runbook_url: docs/alerts.md#databaseloginrefused
+
+      - alert: BrokerLoginRefused
+        expr: bulkhead_login_refused{service="broker"} == 1
+        for: 90s
+        labels: {severity: critical, code: broker_login_refused}
+        annotations:
+          summary: RabbitMQ refuses the application's login from {{ $labels.host }}
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            RabbitMQ refuses the login in a host's settings, or its certificate is not trusted. `status` shows the
+            server's message. After a password rotation, converge all hosts.
+          runbook_url: docs/alerts.md#brokerloginrefused
+
+      - alert: CacheLoginRefused
+        expr: bulkhead_login_refused{service="cache"} == 1
+        for: 90s
+        labels: {severity: warning, code: cache_login_refused}
+        annotations:
+          summary: Valkey refuses the application's login from {{ $labels.host }}
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            Valkey refuses the login in a host's settings, or its certificate is not trusted. `status` shows the
+            server's message. After a password rotation, converge all hosts.
+          runbook_url: docs/alerts.md#cacheloginrefused

@@ -1,0 +1,144 @@
+---
+# Hosts, their units, disks and certificates.
+groups:
+  - name: bulkhead-hosts
+    rules:
+      - alert: HostDown
+        expr: up{job="node"} == 0
+        for: 1m
+        labels: {severity: warning, code: host_unreachable, operations: suppress}
+        annotations:
+          summary: "{{ $labels.host }} does not respond"
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            The monitors cannot scrape a host's node exporter. Start the host, or replace it with `bulkhead
+            host.replace`. If `status` reaches it, check its prometheus-node-exporter.service and the firewall.
+          covers: all_hosts_unreachable ledger_unreachable vip_owner_unknown postgres_fenced_unreachable
+          runbook_url: docs/alerts.md#hostdown
+
+      - alert: ServiceStopped
+        expr: bulkhead_unit_active == 0
+        for: 1m
+        labels: {severity: warning, code: service_stopped, operations: suppress}
+        annotations:
+          summary: "{{ $labels.unit }} is not running on {{ $labels.host }}"
+          command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --unit {{ $labels.unit }}
+          description: >-
+            A unit that a host's tiers require is stopped, failed or still starting. Its log has the reason. etcd and
+            RabbitMQ start only when most of their peers run.
+          covers: >-
+            service_not_installed service_starting service_awaits_quorum host_retired postgres_fenced_returned
+            postgres_fenced_empty
+          runbook_url: docs/alerts.md#servicestopped
+
+      - alert: UnitFailed
+        expr: bulkhead_unit_failed unless on (environment, host, unit) bulkhead_unit_active
+        for: 5m
+        labels: {severity: warning, code: unit_failed, operations: suppress}
+        annotations:
+          summary: "{{ $labels.unit }} has failed on {{ $labels.host }}"
+          command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --unit {{ $labels.unit }}
+          description: >-
+            Any other systemd unit has failed, such as a timer's last run. Fix the cause, then start it again or run
+            `systemctl reset-failed` on the host.
+          runbook_url: docs/alerts.md#unitfailed
+
+      # Like df, this leaves out the blocks that are reserved for root. A filer reports its own volumes.
+      - alert: DiskSpaceLow
+        expr: |
+          node_filesystem_avail_bytes{fstype!~"nfs.*"}
+            / (node_filesystem_size_bytes - node_filesystem_free_bytes + node_filesystem_avail_bytes) < 0.15
+        for: 30s
+        labels: {severity: warning, code: disk_space_low}
+        annotations:
+          summary: "{{ $labels.mountpoint }} on {{ $labels.host }} has {{ $value | humanizePercentage }} free"
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            A file system is more than 85 % full. `status` shows what it holds, and the command that lists its largest
+            directories.
+          runbook_url: docs/alerts.md#diskspacelow
+
+      - alert: DiskFillingUp
+        expr: |
+          node_filesystem_avail_bytes{fstype!~"nfs.*"}
+            / (node_filesystem_size_bytes - node_filesystem_free_bytes + node_filesystem_avail_bytes) < 0.4
+          and predict_linear(node_filesystem_avail_bytes[1h], 4 * 3600) < 0
+        for: 15m
+        labels: {severity: warning, code: disk_space_low, operations: suppress}
+        annotations:
+          summary: "{{ $labels.mountpoint }} on {{ $labels.host }} will be full within 4 h"
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            A file system is more than 60 % full, and the last hour's growth fills it within 4 h. On a database host,
+            check first whether WAL waits for the archive or for a standby.
+          runbook_url: docs/alerts.md#diskfillingup
+
+      - alert: DiskInodesLow
+        expr: node_filesystem_files_free{fstype!~"nfs.*"} / node_filesystem_files < 0.15
+        for: 5m
+        labels: {severity: warning, code: disk_inodes_low}
+        annotations:
+          summary: >-
+            {{ $labels.mountpoint }} on {{ $labels.host }} has {{ $value | humanizePercentage }} of its inodes free
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            A file system has used more than 85 % of its inodes. `status` shows the command that finds the directories
+            with the most files.
+          runbook_url: docs/alerts.md#diskinodeslow
+
+      - alert: CertificateExpiring
+        expr: |
+          0 < bulkhead_certificate_expiry_timestamp_seconds{kind="host"} - time() < clamp_max(
+            (bulkhead_certificate_expiry_timestamp_seconds - bulkhead_certificate_start_timestamp_seconds) / 6,
+            30 * 86400
+          )
+        for: 5m
+        labels: {severity: warning, code: certificate_expiring}
+        annotations:
+          summary: The certificate of {{ $labels.host }} expires in {{ $value | humanizeDuration }}
+          command: bulkhead --environment {{ $labels.environment }} converge
+          description: >-
+            A host's certificate is in its last 30 days, or in the last sixth of a short lifetime. A converge renews it.
+            If you set `pki_certificate`, replace that first. Monitoring itself stops when the certificates expire, and
+            so does the heartbeat.
+          runbook_url: docs/alerts.md#certificateexpiring
+
+      - alert: CertificateExpired
+        expr: bulkhead_certificate_expiry_timestamp_seconds{kind="host"} <= time()
+        labels: {severity: critical, code: certificate_expired}
+        annotations:
+          summary: The certificate of {{ $labels.host }} has expired
+          command: bulkhead --environment {{ $labels.environment }} converge
+          description: >-
+            A host's certificate has expired, so new TLS connections to it fail. That includes new scrapes, so you may
+            see HostDown instead. Converge all hosts, without a tier and without `--limit`.
+          runbook_url: docs/alerts.md#certificateexpired
+
+      - alert: CAExpiring
+        expr: |
+          min by (environment) (
+            0 < bulkhead_certificate_expiry_timestamp_seconds{kind="ca"} - time() < clamp_max(
+              (bulkhead_certificate_expiry_timestamp_seconds - bulkhead_certificate_start_timestamp_seconds) / 6,
+              90 * 86400
+            )
+          )
+        for: 5m
+        labels: {severity: warning, code: ca_expiring}
+        annotations:
+          summary: The CA certificate expires in {{ $value | humanizeDuration }}
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            The CA certificate is in its last 90 days, or in the last sixth of a short lifetime. Renew it as
+            docs/certificates.md describes; there is no downtime.
+          runbook_url: docs/alerts.md#caexpiring
+
+      - alert: CAExpired
+        expr: min by (environment) (bulkhead_certificate_expiry_timestamp_seconds{kind="ca"}) <= time()
+        labels: {severity: critical, code: ca_expired}
+        annotations:
+          summary: The CA certificate has expired
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            The CA certificate has expired, so new TLS connections between hosts fail. Renew it as docs/certificates.md
+            describes, then converge.
+          runbook_url: docs/alerts.md#caexpired

@@ -1,0 +1,130 @@
+"""Writes the tables and runbooks of docs/alerts.md from the alerting rules and bulkhead/node/metrics."""
+
+from __future__ import annotations
+
+import re
+import sys
+import textwrap
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+
+import yaml
+
+ROOT = Path(__file__).resolve().parents[1]
+RULES = ROOT / "roles/monitor/files/rules"
+PAGE = ROOT / "docs/alerts.md"
+MARK = "<!-- `make docs` writes the rest of this page. -->\n"
+
+# Collecting, scraping, evaluating and grouping.
+PIPELINE_SECONDS = 120
+# Further time for metrics that are updated less often, or that a rule averages.
+SLOW_SOURCES = {
+    r"bulkhead_(backup_failed|backup_history_lost|wal_archive_gap)": 360,
+    r"bulkhead_(cloud_address_misplaced|load_balancer_certificate_days|virtual_address_owners)": 120,
+    r"bulkhead_request_queue_seconds_total": 120,
+}
+TITLES = {
+    "application": "Application",
+    "load_balancers": "Load balancers",
+    "databases": "Databases",
+    "backups": "Backups",
+    "brokers": "Brokers",
+    "workers": "Workers",
+    "caches": "Caches",
+    "volumes": "Volumes",
+    "hosts": "Hosts",
+    "monitoring": "Operations and monitoring",
+}
+
+
+@dataclass(frozen=True)
+class Alert:
+    name: str
+    file: str  # its stem
+    expression: str
+    for_seconds: int
+    labels: Mapping[str, str]
+    annotations: Mapping[str, str]
+
+    @property
+    def codes(self) -> list[str]:
+        """Its own code, and those of the other findings that it stands for."""
+        return [*self.labels.get("code", "").split(), *self.annotations.get("covers", "").split()]
+
+    @property
+    def is_suppressed(self) -> bool:
+        return self.labels.get("operations") == "suppress"
+
+    @property
+    def stated_seconds(self) -> int:
+        """The longest time from its condition to its notification."""
+        lags = [seconds for pattern, seconds in SLOW_SOURCES.items() if re.search(pattern, self.expression)]
+        return self.for_seconds + max(lags, default=0) + PIPELINE_SECONDS
+
+    @property
+    def command(self) -> str:
+        """Without the environment, and with labels in capitals."""
+        command = re.sub(r"--environment \{\{.*?\}\} ", "", self.annotations["command"])
+        return re.sub(r"\{\{ \$labels\.(\w+) \}\}", lambda label: label[1].upper(), command)
+
+
+@cache
+def alerts() -> dict[str, Alert]:
+    return {
+        rule["alert"]: Alert(
+            rule["alert"],
+            file.stem,
+            rule["expr"],
+            _seconds(rule.get("for", "0s")),
+            rule["labels"],
+            rule["annotations"],
+        )
+        for file in sorted(RULES.glob("*.yml"))
+        for group in yaml.safe_load(file.read_text())["groups"]
+        for rule in group["rules"]
+    }
+
+
+def _seconds(duration: str) -> int:
+    return int(duration[:-1]) * {"s": 1, "m": 60, "h": 3600}[duration[-1]]
+
+
+def _duration(seconds: int) -> str:
+    hours, rest = divmod(seconds, 3600)
+    return f"{hours} h {rest / 60:g} min" if hours else f"{rest / 60:g} min"
+
+
+def _split(alert: Alert) -> list[str]:
+    """The description's first sentence is the condition, and the rest is the runbook."""
+    return re.split(r"(?<=\.) ", alert.annotations["description"], maxsplit=1)
+
+
+def _sections() -> Iterator[str]:
+    from bulkhead.node.metrics.gauges import GAUGES, PREFIX
+
+    ordered = sorted(alerts().values(), key=lambda alert: list(TITLES).index(alert.file))
+    for file, title in TITLES.items():
+        yield f"\n## {title}\n\n| alert | severity | condition | within | command |\n{'| --- ' * 5}|\n"
+        for alert in (alert for alert in ordered if alert.file == file):
+            link = f"[{alert.name}](#{alert.name.lower()})"
+            severity = alert.labels["severity"] + " (suppressed)" * alert.is_suppressed
+            within = _duration(alert.stated_seconds) if alert.codes else ""
+            yield f"| {link} | {severity} | {_split(alert)[0][:-1]} | {within} | `{alert.command}` |\n"
+    yield "\n## Runbooks\n"
+    for alert in ordered:
+        codes = ", ".join(f"`{code}`" for code in alert.codes)
+        text = alert.annotations["description"] + (f" Code{'s' * (',' in codes)}: {codes}." if codes else "")
+        yield f"\n### {alert.name}\n\n{textwrap.fill(text, 120, break_on_hyphens=False)}\n"
+    yield "\n## Metrics of bulkhead-metrics.service\n\n| gauge | meaning |\n| --- | --- |\n"
+    yield from (f"| `{PREFIX}{name}` | {meaning[:-1]} |\n" for name, meaning in GAUGES.items())
+
+
+def page() -> str:
+    return PAGE.read_text().partition(MARK)[0] + MARK + "".join(_sections())
+
+
+if __name__ == "__main__":
+    sys.path.insert(0, str(ROOT))
+    PAGE.write_text(page())
