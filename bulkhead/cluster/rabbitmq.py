@@ -9,6 +9,7 @@ from typing import Any
 PREFIX = "rabbit@"  # role rabbitmq names brokers rabbit@HOST
 # The queue for messages that no worker could process (inventories/shared/group_vars/brokers).
 DEAD_LETTERS = "dead_letters"
+MAX_REPLICAS = 5  # as in roles/rabbitmq/templates/rabbitmq.conf.j2
 # Age and interval of the samples to request for each queue. RabbitMQ keeps 10 minutes in steps of 5 s and an
 # hour in steps of 60 s (sample_retention_policies).
 HISTORIES = ((600, 10), (3600, 60))

@@ -361,7 +361,7 @@ def parse_node(name: str, raw: Mapping[str, Any]) -> Node:
         given_up=part("given_up", tuple) or (),
         cloud=part("cloud", cloud_of) or {},
         patroni=part("patroni", lambda found: patroni.parse(**found)),
-        etcd=part("etcd", lambda report: _etcd(report, part("etcd_members", _etcd_members))),
+        etcd=part("etcd", lambda report: _etcd(report, part("etcd_members", parse_etcd_members))),
         backups=part("backups", backups.parse),
         volume_backups=part(
             "volume_backups", lambda found: None if found is None else volume_backups.parse(found)
@@ -408,7 +408,7 @@ def _etcd(found: Mapping[str, Any], members: tuple[EtcdMember, ...] | None) -> E
     )
 
 
-def _etcd_members(members: Iterable[Mapping[str, Any]]) -> tuple[EtcdMember, ...]:
+def parse_etcd_members(members: Iterable[Mapping[str, Any]]) -> tuple[EtcdMember, ...]:
     """etcd omits fields that are empty or false."""
     return tuple(
         EtcdMember(

@@ -13,8 +13,6 @@ from bulkhead.status.codes import Code
 from bulkhead.status.facts import NOT_INSTALLED, Node
 from bulkhead.status.judge import Judge
 
-MAX_QUEUE_REPLICAS = 5  # as in roles/rabbitmq/templates/rabbitmq.conf.j2
-
 
 @dataclass(frozen=True)
 class Roster:
@@ -87,7 +85,7 @@ def _report_missing_replicas(judge: Judge) -> None:
         if queue.kind != "quorum" or not queue.members:
             continue
         candidates = [node for node in brokers if node.host not in queue.members]
-        needed = min(len(brokers), MAX_QUEUE_REPLICAS) - (len(brokers) - len(candidates))
+        needed = min(len(brokers), rabbitmq.MAX_REPLICAS) - (len(brokers) - len(candidates))
         running = [node.host for node in candidates if node.broker and node.host in cluster.running]
         for name in running[: max(0, needed)]:
             lacking.setdefault(name, []).append(queue.name)

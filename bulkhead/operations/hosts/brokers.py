@@ -18,7 +18,6 @@ COMMAND_SECONDS = 300.0
 RETRY_SECONDS = 60.0
 POLL_SECONDS = 3.0
 CLUSTER_STATUS = "rabbitmqctl --silent cluster_status --formatter json"
-MOST_REPLICAS = 5  # as in roles/rabbitmq/templates/rabbitmq.conf.j2
 
 
 class Brokers(Membership):
@@ -79,7 +78,9 @@ class Brokers(Membership):
         nodes = facts.look(inventory, peers.connections, inventory.hosts(self.group), patient=True)
         cluster = rabbitmq.best(facts.clusters(nodes.values()))
         queues = cluster.queues or () if cluster else ()
-        if any(0 < len(queue.members) < MOST_REPLICAS and name not in queue.members for queue in queues):
+        if any(
+            0 < len(queue.members) < rabbitmq.MAX_REPLICAS and name not in queue.members for queue in queues
+        ):
             command = f"rabbitmq-queues --silent grow {shlex.quote(rabbitmq.PREFIX + name)} all"
             peers.actions.run(inventory.host(name), command, timeout_seconds=COMMAND_SECONDS)
 

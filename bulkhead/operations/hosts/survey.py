@@ -8,7 +8,6 @@ import shlex
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
-from urllib.parse import urlsplit
 
 from bulkhead.cluster import fencing, ledger
 from bulkhead.cluster.connections import Connections
@@ -111,10 +110,7 @@ def without(inventory: Inventory, names: Collection[str]) -> Inventory:
 
 def etcd_members(etcd: Etcd) -> tuple[EtcdMember, ...]:
     (response,) = etcd.calls(("cluster/member/list", {}))
-    return tuple(
-        EtcdMember(int(member["ID"]), member.get("name", ""), urlsplit(member["peerURLs"][0]).hostname or "")
-        for member in response["members"]
-    )
+    return facts.parse_etcd_members(response["members"])
 
 
 def retirements(entries: Iterable[Entry]) -> dict[str, Entry]:
