@@ -14,8 +14,8 @@
 
       # For drain marks, kill switches, old workers and traffic figures.
       - >-
-        {{ {'haproxy-marks': [], 'haproxy-block': [], 'haproxy-old-workers': [], 'haproxy-meter': 'Restart the meter'}
-           | node_programs }}
+        {{ {'haproxy-marks': [], 'haproxy-block': [], 'haproxy-old-workers': [],
+            'haproxy-meter': 'Restart the meter'} | node_programs }}
       # Settings of these programs.
       - path: "{{ haproxy_directory }}/bulkhead.json"
         content: "{{ __haproxy_settings | to_nice_json }}\n"
