@@ -54,7 +54,7 @@ def tracebacks(cluster):
 
 @pytest.mark.parametrize("port", [WSGI, ASGI])
 @pytest.mark.parametrize("path", ["fail", "stream"])
-@pytest.mark.parametrize("logging", ["default", "disabled", "stdout+stderr", "queue"])
+@pytest.mark.parametrize("logging", ["default", "disabled", "stdout,stderr", "queue"])
 def test_an_exception_is_logged_once_with_release_and_request(cluster, django, port, path, logging):
     before = tracebacks(cluster)
     request_id = fail(cluster, f"/{path}?logging={logging}", port)

@@ -23,7 +23,7 @@ def configure(name):
     if name == "default":
         logging.config.dictConfig(DEFAULT_LOGGING)
     elif name != "disabled":
-        root, django = {"handlers": name.split("+")}, {"handlers": []}
+        root, django = {"handlers": name.split(",")}, {"handlers": []}
         logging.config.dictConfig(
             {
                 "version": 1,
