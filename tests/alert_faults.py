@@ -1,0 +1,172 @@
+"""Injects faults into a lab, and measures how long their alerts take to reach its webhook."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
+from dataclasses import dataclass
+from functools import cache
+
+from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.monitors import first_response, monitors_of
+from bulkhead.cluster.waiting import look_until
+from bulkhead.config.inventory import load
+from bulkhead.status.outside import Connection, client_context, public_name
+from scripts.alert_reference import alerts
+from tests.lab_operator import on
+from tests.webhook import Webhook
+
+POLL_SECONDS = 3
+# PoolErrors looks back 5 min.
+CLEAR_SECONDS = 420
+FAILING_REQUESTS = 25  # through each public address
+
+inventory = cache(load)
+
+
+class Fault:
+    """`effect` injects the fault, and repairs it on exit. The alert must have the `labels`."""
+
+    def __init__(self, title: str, alert: str, effect: AbstractContextManager[object], **labels: str) -> None:
+        self.title, self.alert, self.effect, self.labels = title, alert, effect, labels
+
+    def raises(self, labels: Mapping[str, str]) -> bool:
+        return {"alertname": self.alert, **self.labels}.items() <= labels.items()
+
+
+@dataclass(frozen=True)
+class Result:
+    fault: Fault
+    seconds: float | None  # None: not delivered
+
+    @property
+    def stated_seconds(self) -> int:
+        return alerts()[self.fault.alert].stated_seconds
+
+    def __str__(self) -> str:
+        return row(self.fault.title, self.fault.alert, self.seconds, self.stated_seconds)
+
+
+def row(fault: str, alert: str, seconds: float | None, stated_seconds: int) -> str:
+    """A line of the table in bench/results/alerts.md."""
+    delay = "never" if seconds is None else f"{seconds:.0f} s"
+    return f"| {fault} | {alert} | {delay} | {stated_seconds} s |"
+
+
+def query(expression: str) -> list[dict[str, str]]:
+    """The labels of each series in the result."""
+    with Connections() as connections:
+        monitors = monitors_of(inventory(), connections)
+        data = first_response(monitors, lambda monitor: monitor.prometheus("query", query=expression))
+    return [series["metric"] for series in data["result"]]
+
+
+def wait_until_clear(matches: Callable[[Mapping[str, str]], bool]) -> None:
+    """Waits until no such alert is pending or firing."""
+    active = look_until(
+        lambda: list(filter(matches, query("ALERTS"))),
+        lambda active: not active,
+        seconds=CLEAR_SECONDS,
+        poll_seconds=5,
+    )
+    assert not active
+
+
+@contextmanager
+def injected(faults: Sequence[Fault]) -> Iterator[list[Result]]:
+    """Injects all faults, and yields when their alerts have arrived or are overdue. Repairs them on exit."""
+    is_suppressed = any(alerts()[fault.alert].is_suppressed for fault in faults)
+    wait_until_clear(
+        lambda labels: (
+            any(fault.raises(labels) for fault in faults)
+            or (is_suppressed and labels["alertname"] == "OperationRunning")
+        )
+    )
+    webhook, starts = Webhook(), []
+
+    def results() -> list[Result]:
+        firing = [delivery for delivery in webhook.alerts() if delivery.status == "firing"]
+        return [
+            Result(fault, next((alert.time - start for alert in firing if fault.raises(alert.labels)), None))
+            for fault, start in zip(faults, starts, strict=True)
+        ]
+
+    with ExitStack() as repairs:
+        for fault in faults:
+            starts.append(time.time())
+            repairs.enter_context(fault.effect)
+        measured = look_until(
+            results,
+            lambda measured: all(result.seconds is not None for result in measured),
+            seconds=max(alerts()[fault.alert].stated_seconds for fault in faults),
+            poll_seconds=POLL_SECONDS,
+        )
+        others = {alert.labels["alertname"] for alert in webhook.alerts()} - {fault.alert for fault in faults}
+        print("\n| fault | alert | delay | stated |\n| --- | --- | --- | --- |", *measured, sep="\n")
+        print("Also delivered:", ", ".join(sorted(others)) or "none")
+        yield measured
+
+
+def late(results: Sequence[Result]) -> list[str]:
+    return [
+        str(result) for result in results if result.seconds is None or result.seconds > result.stated_seconds
+    ]
+
+
+@contextmanager
+def commands(hosts: Sequence[str], inject: str, repair: str) -> Iterator[None]:
+    with ExitStack() as repairs:
+        for host in hosts:
+            repairs.callback(on, host, repair)
+            on(host, inject)
+        yield
+
+
+def sql(host: str, statement: str, database: str = "postgres") -> str:
+    return on(host, f"cd / && runuser -u postgres -- psql -XqtA {database} -c {shlex.quote(statement)}")
+
+
+def full_disk(host: str) -> Fault:
+    """A small file system of its own, because the lab's hosts share this machine's disk."""
+    path = "/mnt/full"
+    # In a container, a service with a mount namespace sees new mounts only after a restart.
+    restart = "systemctl restart prometheus-node-exporter"
+    inject = f"mkdir -p {path} && mount -t tmpfs -o size=10m tmpfs {path} && {restart}"
+    effect = commands(
+        [host],
+        f"{inject} && fallocate --length 9m {path}/file",
+        f"umount {path} && rmdir {path} && {restart}",
+    )
+    return Fault("a disk is 90 % full", "DiskSpaceLow", effect, host=host, mountpoint=path)
+
+
+def failing_view(primary: str, table: str, path: str, pool: str) -> Fault:
+    """The view fails for a moment, because its table is missing. One success then clears `status`."""
+    database = inventory().application["name"]
+
+    @contextmanager
+    def effect() -> Iterator[None]:
+        sql(primary, f"ALTER TABLE {table} RENAME TO missing_table", database)
+        try:
+            assert _statuses(path, FAILING_REQUESTS) == {500}
+        finally:
+            sql(primary, f"ALTER TABLE missing_table RENAME TO {table}", database)
+        assert _statuses(path, 1) == {200}
+        yield
+
+    return Fault("a view fails", "PoolErrors", effect(), pool=pool)
+
+
+def _statuses(path: str, count: int) -> set[int]:
+    statuses, context = set(), client_context(inventory())
+    for address in inventory().public_addresses:
+        name = public_name(inventory(), address)
+        with closing(Connection(address, name, context, timeout_seconds=30)) as connection:
+            for _ in range(count):
+                connection.request("GET", path, headers={"Host": name})
+                response = connection.getresponse()
+                response.read()
+                statuses.add(response.status)
+    return statuses
