@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from bulkhead.config import alert_rules
 from bulkhead.config.monitoring import RECEIVERS, SECRETS, endpoints_of
-from bulkhead.config.problem import Problem, listed
+from bulkhead.config.problem import Problem, listed, shown
 from bulkhead.config.receivers import Email, Receivers
 from bulkhead.config.schema import plain, problems_with
 from bulkhead.config.tiers import TIERS
@@ -75,6 +75,10 @@ def _rules(cluster: Cluster, host: str) -> Iterator[Problem]:
         except alert_rules.RuleFileError as error:
             hint = "List files in Prometheus's format, relative to the project."
             yield Problem(cluster.where("monitor_rule_files", files), str(error), "monitor_rule_files", hint)
+    url = cluster.hosts[host].get("monitor_source_url")
+    if url and isinstance(url, str) and (not _is_url(url) or "{" in url):
+        message = f"must be a URL that starts with https:// or http://, not {shown(plain(url))}"
+        yield Problem(cluster.where("monitor_source_url", url), message, url, "Correct it, or remove it.")
     disabled = cluster.hosts[host].get("monitor_disabled_alerts")
     if isinstance(disabled, list) and disabled:
         known = alert_rules.alert_names(alert_rules.built_in_groups())

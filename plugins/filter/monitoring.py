@@ -68,13 +68,17 @@ def certificate_name(name: str) -> str:
         return name.lower()
 
 
-def rule_files(files: Sequence[str], disabled: Sequence[str]) -> dict[str, str]:
+def rule_files(files: Sequence[str], disabled: Sequence[str], source_url: str = "") -> dict[str, str]:
     """The text of the two rule files on a monitor. An alert of the operator replaces ours of its name."""
     try:
         custom = alert_rules.custom_groups(plain(files))
     except alert_rules.RuleFileError as error:
         raise AnsibleFilterError(f"monitor_rule_files: {error}") from None
     built_in = alert_rules.built_in_groups(without={*plain(disabled), *alert_rules.alert_names(custom)})
+    for rule in (rule for group in built_in for rule in group["rules"]):
+        path = rule.get("annotations", {}).get("runbook_url", "")
+        if source_url and path.startswith("docs/"):
+            rule["annotations"]["runbook_url"] = f"{source_url.rstrip('/')}/{path}"
     return {
         name: yaml.safe_dump({"groups": groups}, sort_keys=False, width=1000, allow_unicode=True)
         for name, groups in (("bulkhead", built_in), ("custom", custom))

@@ -13,6 +13,9 @@ monitor_repeat_hours: 4
 monitor_rule_files: []
 monitor_disabled_alerts: []
 
+# Where your operators can browse Bulkhead's source. Without it, a notification has the path of its runbook, not a link.
+monitor_source_url: ""
+
 # The oldest metrics are deleted at whichever limit comes first.
 monitor_retention_days: 30
 monitor_retention_megabytes: 4096

@@ -53,6 +53,10 @@ argument_specs:
         elements: str
         default: []
         description: Names of Bulkhead's alerts to leave out.
+      monitor_source_url:
+        type: str
+        default: ""
+        description: URL of Bulkhead's source, which is put before the path of each alert's runbook.
       monitor_retention_days:
         type: int
         default: 30

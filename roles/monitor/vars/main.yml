@@ -5,7 +5,7 @@ __monitor_alertmanager: /etc/bulkhead/monitoring/prometheus-alertmanager
 
 __monitor_addresses: "{{ monitor_members | map(attribute='address') }}"
 __monitor_peers: "{{ monitor_members | rejectattr('name', 'equalto', inventory_hostname) | map(attribute='address') }}"
-__monitor_rules: "{{ monitor_rule_files | rule_files(monitor_disabled_alerts) }}"
+__monitor_rules: "{{ monitor_rule_files | rule_files(monitor_disabled_alerts, monitor_source_url) }}"
 __monitor_client_tls:
   ca_file: "{{ monitor_pki_directory }}/ca.crt"
   cert_file: "{{ monitor_pki_directory }}/node.crt"

@@ -35,7 +35,9 @@ def built_in(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def write_rules(file: Path, group: str, *alerts: str) -> str:
-    rules = [{"alert": alert, "expr": "up == 0"} for alert in alerts]
+    rules = [
+        {"alert": alert, "expr": "up == 0", "annotations": {"runbook_url": "docs/a.md"}} for alert in alerts
+    ]
     file.write_text(yaml.safe_dump({"groups": [{"name": group, "rules": rules}]}))
     return str(file)
 
@@ -72,6 +74,7 @@ def test_every_kind_of_receiver_is_accepted() -> None:
         ({"monitor_disabled_alerts": ["DiskFul"]}, "Did you mean DiskFull?"),
         ({"monitor_disabled_alerts": ["Heartbeat"]}, "needs the alert Heartbeat"),
         ({"monitor_retention_megabytes": 0}, "monitor_retention_megabytes: must be at least 512"),
+        ({"monitor_source_url": "example.com/src"}, "not 'example.com/src'"),
         ({"monitor_repeat_hours": 121}, "must be at most 120"),
     ],
 )
@@ -103,6 +106,12 @@ def test_custom_alert_replaces_the_built_in_one_of_its_name(tmp_path: Path) -> N
     files = rule_files([write_rules(tmp_path / "mine.yml", "mine", "DiskFull", "Other")], ["HostDown"])
     names = {name: alert_rules.alert_names(yaml.safe_load(text)["groups"]) for name, text in files.items()}
     assert names == {"bulkhead": {"Heartbeat"}, "custom": {"DiskFull", "Other"}}
+
+
+@pytest.mark.usefixtures("built_in")
+def test_runbooks_become_links() -> None:
+    (group,) = yaml.safe_load(rule_files([], [], "https://example.com/src/")["bulkhead"])["groups"]
+    assert group["rules"][0]["annotations"]["runbook_url"] == "https://example.com/src/docs/a.md"
 
 
 @pytest.mark.parametrize(
