@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from bulkhead.config.tiers import NODE_METRICS, TIERS, Endpoint
+from bulkhead.config.inventory import Inventory
+from bulkhead.config.tiers import NODE_METRICS, TIERS, Endpoint, tiers_of
 
 RECEIVERS, SECRETS = "monitor_receivers", "monitor_secrets"  # variables of role monitor
 HEARTBEAT = "heartbeat"  # the kind of receiver
@@ -18,3 +19,13 @@ def endpoints_of(groups: Iterable[str], application: Mapping[str, Any]) -> list[
         NODE_METRICS,
         *(endpoint for endpoint in endpoints if not endpoint.feature or application.get(endpoint.feature)),
     ]
+
+
+def targets_of(inventory: Inventory) -> set[tuple[str, str]]:
+    """The host and job of every target."""
+    groups = {host: [tier.group for tier in tiers_of(inventory, host)] for host in inventory.everyone}
+    return {
+        (host, endpoint.job)
+        for host in groups
+        for endpoint in endpoints_of(groups[host], inventory.application)
+    }

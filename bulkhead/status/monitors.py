@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from bulkhead.cluster.monitor_state import Alertmanager, Prometheus, Target
-from bulkhead.config.monitoring import HEARTBEAT, RECEIVERS, endpoints_of
+from bulkhead.config.monitoring import HEARTBEAT, RECEIVERS, targets_of
 from bulkhead.config.problem import listed
-from bulkhead.config.tiers import tiers_of
 from bulkhead.status.codes import Code
 from bulkhead.status.facts import Node
 from bulkhead.status.judge import UNKNOWN, Judge
@@ -75,14 +74,7 @@ def _check_prometheus(judge: Judge, host: str, prometheus: Prometheus, receivers
 
 
 def _check_targets(judge: Judge, host: str, prometheus: Prometheus, explained: set[str]) -> None:
-    inventory = judge.inventory
-    expected = {
-        (name, endpoint.job)
-        for name in inventory.everyone
-        for endpoint in endpoints_of(
-            [tier.group for tier in tiers_of(inventory, name)], inventory.application
-        )
-    }
+    expected = targets_of(judge.inventory)
     differing = {target for target in expected ^ prometheus.targets if target[0] not in explained}
     if differing and prometheus.configured_seconds > SETTLE_SECONDS:
         message = f"{host}: Prometheus's targets differ from the inventory in {_described(differing)}"

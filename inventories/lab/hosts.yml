@@ -56,3 +56,6 @@ all:
         builder1: {ansible_host: 198.18.0.61}
       vars:
         node_memory_megabytes: 1024
+    monitors:
+      hosts:
+        builder1: {}

@@ -65,3 +65,9 @@ all:
         build1: {ansible_host: 198.51.100.61}
       vars:
         node_memory_megabytes: 4096
+
+    # Optional: Prometheus and Alertmanager, on any hosts that do not run the application. One of them is enough.
+    monitors:
+      hosts:
+        build1: {}
+        mq3: {}

@@ -32,6 +32,7 @@ OPTIONAL = {
     "test_queues.py": "brokers",
     "test_celery.py": "workers",
     "test_valkey.py": "caches",
+    "test_monitor.py": "monitors",
     "test_nfs_server.py": "filers",
     "test_nfs_client.py": "volumes",
     "test_repositories.py": "volumes",

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from bulkhead.config import machines
 from bulkhead.config.cloud import Cloud
 from bulkhead.config.environment import VirtualAddress
 from bulkhead.config.schema import problems_with
@@ -109,3 +110,14 @@ def test_an_address_names_what_leads_to_it_in_the_cloud() -> None:
     assert problems_with(VirtualAddress, {**address, "elastic_ip": "eipalloc-0123456789abcdef0"}, "") == []
     assert problems_with(VirtualAddress, {**address, "route_tables": ["rtb-0123", "rtb-4567"]}, "") == []
     assert problems_with(VirtualAddress, {**address, "elastic_ip": "192.0.2.1"}, "") != []
+
+
+def test_monitors_add_hosts_and_open_metrics_only_to_themselves() -> None:
+    before = Cloud.model_validate(CLOUD)
+    groups = {**CLOUD["groups"], "monitors": {"count": 2, "type": "t3.small"}}
+    after = Cloud.model_validate({**CLOUD, "groups": groups})
+    assert machines.machines(after, 3)[:-2] == machines.machines(before, 3)
+    assert set(machines.openings(before)) < set(machines.openings(after))
+    added = set(machines.openings(after)) - set(machines.openings(before))
+    assert {opening.sources for opening in added if opening.group != "monitors"} == {("monitors",)}
+    assert {opening.group for opening in added if opening.first == 9100} == groups.keys()
