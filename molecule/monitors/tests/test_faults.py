@@ -49,7 +49,7 @@ HEARTBEAT_INTERVAL_SECONDS = 30
 ABSENT = re.compile(
     r"""bulkhead_(
         unit_failed | operation_(running|step|interrupted|end) | release_info\{release=""  # at times
-        | cloud_address | load_balancer_certificate_days\{ | timer_ | \w+\{kind="beat"  # not in this inventory
+        | cloud_address | load_balancer_certificate_days\{ | timer_ | \w+\{kind="beat"  # not in this lab
     )""",
     re.VERBOSE,
 )
