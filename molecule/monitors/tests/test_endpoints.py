@@ -61,7 +61,9 @@ def test_only_monitors_are_accepted(client: str, credentials: str, expected: boo
 @pytest.mark.parametrize("host", PORTS)
 def test_nothing_else_listens(host: str) -> None:
     address = inventory.load().host(host).node_address
-    sockets = on(host, "ss --no-header --listening --tcp --udp --numeric --processes | grep prometheus")
+    sockets = on(
+        host, "ss --no-header --listening --tcp --udp --numeric -e | grep -w uid:$(id -u prometheus)"
+    )
     assert {line.split()[4] for line in sockets.splitlines()} == {f"{address}:{port}" for port in PORTS[host]}
 
 
