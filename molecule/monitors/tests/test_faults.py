@@ -57,7 +57,7 @@ ABSENT = re.compile(
 
 def selectors(expression: str) -> set[str]:
     expression = re.sub(r"\b(by|on|group_left|group_right) \(.*?\)|, \"[^\"]*\"", "", expression)
-    words = re.findall(r"\b[a-z]\w*\b(?:\{.*?\}|(?! ?\())", expression)
+    words = re.findall(r"\b[a-z]\w*\b(?:\{.*?\}|(?! *\())", expression)
     return set(words) - {"and", "or", "unless"}
 
 
