@@ -18,7 +18,6 @@ COMMAND = [
     "--remote-debugging-pipe",
     "--no-sandbox",  # the tests run as root
     "--disable-gpu",
-    "--log-level=3",
     "--disable-background-networking",
     "--no-proxy-server",
     # A request to another host is recorded, but never sent.
@@ -35,13 +34,15 @@ class Browser:
         self.requests: list[str] = []
         self._socket, theirs = socket.socketpair()
         self._socket.settimeout(TIMEOUT_SECONDS)
-        with theirs:
+        with theirs, (profile / "chromium.log").open("w") as log:
             # Chromium reads commands from descriptor 3, and writes to 4.
             self._process = subprocess.Popen(
                 ["sh", "-c", 'exec "$@" 3<&0 4>&0', "sh", *COMMAND, f"--user-data-dir={profile}"],
                 stdin=theirs.fileno(),
+                stderr=log,
                 start_new_session=True,
             )
+        self._log = Path(log.name)
         self._buffer = b""
         self._number = 0
         self._session: dict[str, str] = {}
@@ -68,7 +69,7 @@ class Browser:
     def _receive(self) -> Any:
         while b"\0" not in self._buffer:
             chunk = self._socket.recv(1 << 20)
-            assert chunk, "Chromium has exited"
+            assert chunk, f"Chromium has exited:\n{self._log.read_text()}"
             self._buffer += chunk
         message, _, self._buffer = self._buffer.partition(b"\0")
         return json.loads(message)

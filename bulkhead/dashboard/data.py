@@ -56,7 +56,6 @@ def alerts(monitor: Monitor) -> dict[str, Any]:
         elif name == "OperationRunning":
             operations.append(labels.get("operation", "An operation"))
         else:
-            runbook = annotations.get("runbook_url", "")
             rows.append(
                 {
                     "severity": labels.get("severity", ""),
@@ -68,7 +67,7 @@ def alerts(monitor: Monitor) -> dict[str, Any]:
                     "since": alert["startsAt"],
                     "summary": annotations.get("summary") or name,
                     "command": typed_again(annotations.get("command", "")),
-                    "runbook": runbook if re.match("https?://", runbook) else "",
+                    "runbook": annotations.get("runbook_url", ""),
                 }
             )
     rows.sort(

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import queue
+import threading
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
-from bulkhead.cluster.connections import Connections, each
+from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.monitors import Monitor
 from bulkhead.dashboard import data
-from bulkhead.errors import CutOffError, Error, FailedError, LateError
+from bulkhead.errors import CutOffError, Error, FailedError, TimedOutError
 
-# For a request that costs the monitor nothing. After it, the other monitor is tried.
-RESPONSE_SECONDS = 8.0
+HEDGE_SECONDS = 5.0
 STALE_SECONDS = 60
 
 T = TypeVar("T")
@@ -40,10 +41,13 @@ class Source:
         """The first current result, or else an outdated one. Raises FailedError if no monitor responds."""
         outdated, errors = [], []
         preferred = self._preferred.get(call)
-        for monitor in sorted(self._monitors, key=lambda monitor: monitor is not preferred):
-            result = _call_in_time(monitor, call)
+        for monitor, result in _hedged(
+            sorted(self._monitors, key=lambda other: other is not preferred), call
+        ):
             if isinstance(result, Error):
                 errors.append(result.message)
+            elif isinstance(result, Exception):
+                raise result
             elif is_current(result):
                 self._preferred[call] = monitor
                 return monitor, result
@@ -58,9 +62,30 @@ def _is_fresh(clock: data.Clock) -> bool:
     return clock.age is not None and clock.age <= STALE_SECONDS
 
 
-def _call_in_time(monitor: Monitor, call: Callable[[Monitor], T]) -> T | Error:
-    (result,) = each([monitor.host], lambda _: call(monitor), timeout_seconds=RESPONSE_SECONDS).values()
-    if isinstance(result, LateError | CutOffError) and isinstance(monitor.runner, Connections):
-        # After a suspend or a change of network, TCP takes many minutes to notice that the session is dead.
-        monitor.runner.close()
-    return result
+def _hedged(
+    monitors: Sequence[Monitor], call: Callable[[Monitor], T]
+) -> Iterator[tuple[Monitor, T | Exception]]:
+    """Yields results as they arrive. Calls the next monitor when another result is wanted, or one is late.
+
+    A late call keeps running, because in an overloaded cluster it may still be the first to finish.
+    """
+    results: queue.SimpleQueue[tuple[Monitor, T | Exception]] = queue.SimpleQueue()
+
+    def attempt(monitor: Monitor) -> None:
+        try:
+            results.put((monitor, call(monitor)))
+        except Exception as error:  # the caller's thread handles it
+            if isinstance(error, TimedOutError | CutOffError) and isinstance(monitor.runner, Connections):
+                # After a suspend or a change of network, TCP needs many minutes to notice a dead session.
+                monitor.runner.close()
+            results.put((monitor, error))
+
+    late = 0
+    for monitor in monitors:
+        threading.Thread(target=attempt, args=(monitor,), daemon=True).start()
+        try:
+            yield results.get(timeout=HEDGE_SECONDS)
+        except queue.Empty:
+            late += 1
+    for _ in range(late):
+        yield results.get()

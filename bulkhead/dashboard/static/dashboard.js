@@ -73,7 +73,9 @@ function report(source, message) {
 }
 
 async function get(path) {
-  const response = await fetch(path, { signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => null);
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const response = await fetch(path, { signal }).catch(() => null);
+  if (signal.aborted) throw new Error("This page is out of date. No monitor has responded within a minute.");
   if (!response || response.status === 403) {
     throw new Error("The connection is lost, and this page is out of date. Run `bulkhead dashboard` again.");
   }
@@ -94,7 +96,9 @@ function alertRow({ severity, muted, summary, since, command, runbook }) {
     element("b", {}, muted || severity),
     element("span", {}, summary),
     element("time", {}, `since ${moment(Date.parse(since) / 1000)}`),
-    runbook && element("a", { href: runbook, target: "_blank", rel: "noreferrer" }, "Runbook"),
+    /^https?:\/\//.test(runbook)
+      ? element("a", { href: runbook, target: "_blank", rel: "noreferrer" }, "Runbook")
+      : element("small", {}, runbook),
     command && element("code", {}, command));
 }
 
@@ -107,7 +111,7 @@ async function refreshAlerts() {
       counts.set(state, (counts.get(state) ?? 0) + 1);
     }
     const states = [...counts].map(([state, count]) => `${count} ${state}`).join(", ");
-    const running = operations.map((name) => ` · ${name} is running`).join("");
+    const running = operations.map((name) => ` · operation: ${name}`).join("");
     const rows = alerts.map(alertRow);
     summarise((states || (heartbeat ? "No alerts" : "Alerts unknown")) + running,
       heartbeat ? rows[0]?.className ?? "good" : "critical");
@@ -133,17 +137,19 @@ function drawOperations(plot) {
   ctx.save();
   Object.assign(ctx, { fillStyle: theme("operation"), font: `${11 * ratio}px system-ui, sans-serif` });
   Object.assign(ctx, { textAlign: "left", textBaseline: "bottom" });
-  let labelled = bbox.left + bbox.width; // labels are placed from the right, and never overlap
-  for (const { name, start, end } of operations.toReversed()) {
+  const labels = []; // they never overlap: deploys get a place first, then the latest operations
+  const isDeploy = ({ name }) => name === "deploy";
+  for (const { name, start, end } of operations.toReversed().sort((a, b) => isDeploy(b) - isDeploy(a))) {
     ctx.globalAlpha = 0.12;
     ctx.fillRect(x(start), bbox.top, x(end) - x(start), bbox.height);
     ctx.globalAlpha = 1;
     ctx.fillRect(x(start), bbox.top, ratio, bbox.height);
     const width = ctx.measureText(name).width;
     const left = Math.min(x(start), bbox.left + bbox.width - width);
-    if (left + width <= labelled) {
+    const right = left + width + 4 * ratio;
+    if (labels.every((label) => right <= label.left || left >= label.right)) {
       ctx.fillText(name, left, bbox.top - 2 * ratio);
-      labelled = left - 6 * ratio;
+      labels.push({ left, right });
     }
   }
   ctx.restore();

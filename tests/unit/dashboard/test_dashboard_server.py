@@ -193,12 +193,20 @@ def test_second_monitor_takes_over_and_is_kept(fault: dict[str, Any]) -> None:
 
 
 def test_frozen_monitor_is_skipped(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(source, "RESPONSE_SECONDS", 0.5)
+    monkeypatch.setattr(source, "HEDGE_SECONDS", 0.01)
     thaw = threading.Event()
     try:
         assert source.Source([monitor(frozen=thaw), monitor("mon2")]).clock()[0].host.name == "mon2"
     finally:
         thaw.set()
+
+
+def test_slow_monitor_is_used_if_the_other_is_dead(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(source, "HEDGE_SECONDS", 0.01)
+    thaw = threading.Event()
+    threading.Timer(0.1, thaw.set).start()
+    both = source.Source([monitor(frozen=thaw), monitor("mon2", is_down=True)])
+    assert both.clock()[0].host.name == "mon1"
 
 
 def test_outdated_data_is_marked() -> None:
@@ -216,7 +224,7 @@ def test_alerts_are_ordered_by_urgency_and_muted_ones_are_marked() -> None:
     alerts = [
         alert("Silenced", silencedBy=["1"]),
         alert("Inhibited", "warning", inhibitedBy=["2"]),
-        alert("Warning", "warning", "javascript:void(0)"),
+        alert("Warning", "warning"),
         alert("OperationRunning", "none"),
         alert("Critical", runbook="https://example.org/"),
     ]
