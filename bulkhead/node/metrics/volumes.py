@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
-import time
 from collections.abc import Iterator
 
 from bulkhead.node.metrics.gauges import Sample, gauge
@@ -14,9 +14,11 @@ GIGABYTE = 10**9
 WRITE_SECONDS = 10
 # In a process of its own, because every call on the mount of a dead filer blocks.
 PROBE = """
-dd if=/dev/zero of="$1/$2" bs=512 count=1 conv=fsync status=none; written=$?
+LC_ALL=C dd if=/dev/zero of="$1/$2" bs=512 count=1 conv=fsync 2>&1; written=$?
 rm -f "$1/$2" && [ $written = 0 ] && stat --file-system --format='%S %b %f %c %d' "$1"
 """
+# dd's own time leaves out the start of the processes, which is slow on a busy host.
+OUTPUT = re.compile(r"copied, (\S+) s, .*\n([\d ]+)\n")
 
 
 class Volumes:
@@ -26,19 +28,18 @@ class Volumes:
     def collect(self, settings: node.Settings) -> Iterator[Sample]:
         for volume in settings["volumes"]:
             name = volume["id"]
-            started = time.monotonic()
-            output = self._probe(name, settings)
+            output = OUTPUT.search(self._probe(name, settings))
             yield gauge("volume_writable", bool(output), volume=name)
             if not output:
                 continue
-            block_bytes, blocks, free_blocks, inodes, free_inodes = map(int, output.split())
-            yield gauge("volume_write_seconds", round(time.monotonic() - started, 4), volume=name)
+            block_bytes, blocks, free_blocks, inodes, free_inodes = map(int, output[2].split())
+            yield gauge("volume_write_seconds", float(output[1]), volume=name)
             yield gauge("volume_used_bytes", (blocks - free_blocks) * block_bytes, volume=name)
             yield gauge("volume_quota_bytes", volume["quota_gigabytes"] * GIGABYTE, volume=name)
             yield gauge("volume_inodes_used_ratio", 1 - free_inodes / inodes if inodes else 0, volume=name)
 
     def _probe(self, volume: str, settings: node.Settings) -> str:
-        """The probe's output; empty if it failed or hangs. Starts none while the last one still hangs."""
+        """The probe's output; empty if it hangs. Starts none while the last one still hangs."""
         if volume in self._probes and self._probes[volume].poll() is None:
             return ""
         self._probes[volume] = probe = subprocess.Popen(
