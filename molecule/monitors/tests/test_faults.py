@@ -238,10 +238,15 @@ def test_outages_are_delivered_during_an_operation_and_warnings_after_it() -> No
             alert for alert in webhook.alerts() if alert.status == "firing" and "operations" in alert.labels
         ] == []
 
-        seconds = webhook.wait_for("service_stopped", GRACE_SECONDS + PIPELINE_SECONDS).time - died
-        print(row("the controller dies", "ServiceStopped", seconds, GRACE_SECONDS + PIPELINE_SECONDS))
+        # Only now, because the loss of etcd would end the suppression too.
+        limit = lock.LEASE_SECONDS + PIPELINE_SECONDS
+        wait_until(lambda: not query("bulkhead_operation_running"), limit, "the lock expires", poll_seconds=5)
         quorum = Fault("two of three etcd members stop", "EtcdNoQuorum", stopped(standbys, "etcd"))
         results += faults.enter_context(injected([quorum]))
+        limit = GRACE_SECONDS + PIPELINE_SECONDS
+        seconds = webhook.wait_for("service_stopped", limit).time - died
+        print(row("the operation's controller dies", "ServiceStopped", seconds, limit))
+    assert seconds <= limit
     assert late(results) == []
 
 
