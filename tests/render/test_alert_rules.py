@@ -72,5 +72,8 @@ def test_promtool_accepts_the_rules_and_their_cases(checker: Any, checked_direct
             test["promql_expr_test"] += checks(name, case)
         file = {"rule_files": rule_files, "evaluation_interval": f"{step}s", "tests": [test]}
         (checked_directory / f"alerts-{step}.yml").write_text(json.dumps(file))
-    result = checker("promtool", "test", "rules", *(f"/x/alerts-{step}.yml" for step in by_step))
+    # With Go's default, collecting garbage takes half of the time.
+    result = checker(
+        "env", "GOGC=400", "promtool", "test", "rules", *(f"/x/alerts-{step}.yml" for step in by_step)
+    )
     assert result.returncode == 0, result.stdout + result.stderr
