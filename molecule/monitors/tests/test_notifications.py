@@ -63,6 +63,7 @@ def converge(*options: str, exit_code: int = 0) -> str:
 def configured() -> Iterator[None]:
     address = inventory.load().host(MAIL_HOST).node_address
     server = ["python3", "-c", (FILES / "smtp_server.py").read_text(), address, "587", MAILDIR]
+    on(MAIL_HOST, f"systemctl stop test-mail; rm -rf {MAILDIR}")  # of an interrupted run
     on(MAIL_HOST, "apt-get install -qq --no-install-recommends python3-aiosmtpd >/dev/null")
     on(
         MAIL_HOST,
@@ -82,15 +83,15 @@ def configured() -> Iterator[None]:
 
 @pytest.fixture
 def alarm() -> Iterator[Alarm]:
-    """Raises a new alert of files/rules.yml, and returns its label `name`."""
+    """Raises a new alert of files/rules.yml, and returns its code, which is unique."""
     hosts = set()
 
     def raise_alarm(host: str, severity: str = "warning", operations: str = "") -> str:
-        name = uuid.uuid4().hex[:8]
-        sample = f'custom_alarm{{name="{name}",severity="{severity}",operations="{operations}"}} 1'
+        code = uuid.uuid4().hex[:8]
+        sample = f'custom_alarm{{code="{code}",severity="{severity}",operations="{operations}"}} 1'
         on(host, f"echo {shlex.quote(sample)} >> {ALARM_FILE}")
         hosts.add(host)
-        return name
+        return code
 
     yield raise_alarm
     for host in hosts:
@@ -103,10 +104,10 @@ def mails_about(text: str) -> list[EmailMessage]:
     return [mail for mail in mails if text in mail.get_body().get_content()]
 
 
-def states(name: str) -> set[str]:
+def states(code: str) -> set[str]:
     """The state of the alert on each monitor."""
     with monitors() as every_monitor:
-        alerts = [monitor.alertmanager("alerts", filter=f"name={name}") for monitor in every_monitor]
+        alerts = [monitor.alertmanager("alerts", filter=f"code={code}") for monitor in every_monitor]
     return {alert[0]["status"]["state"] if alert else "absent" for alert in alerts}
 
 
@@ -123,8 +124,8 @@ def test_every_receiver_gets_the_test_from_every_monitor(webhook: Webhook) -> No
 
 
 def test_alert_arrives_once_with_its_command_and_runbook(webhook: Webhook, alarm: Alarm) -> None:
-    name = alarm("db1")
-    delivery = webhook.wait_for("custom_warning", DELIVERY_SECONDS, name=name)
+    code = alarm("db1")
+    delivery = webhook.wait_for(code, DELIVERY_SECONDS)
     assert delivery.labels["host"] == "db1"
     # The second monitor has decided by the time that it could have sent the next heartbeats.
     wait_until(
@@ -133,11 +134,11 @@ def test_alert_arrives_once_with_its_command_and_runbook(webhook: Webhook, alarm
         "a later heartbeat",
         poll_seconds=3,
     )
-    assert states(name) == {"active"}
-    assert [alert for alert in webhook.alerts() if alert.labels.get("name") == name] == [delivery]
-    assert [alert for alert in webhook.alerts("/pager") if alert.labels.get("name") == name] == []
+    assert states(code) == {"active"}
+    assert [alert for alert in webhook.alerts() if alert.labels.get("code") == code] == [delivery]
+    assert [alert for alert in webhook.alerts("/pager") if alert.labels.get("code") == code] == []
 
-    (mail,) = mails_about(name)
+    (mail,) = mails_about(code)
     assert mail["Subject"] == "[monitors] WARNING: CustomWarning on db1"
     assert mail["X-RcptTo"] == "ops@example.com, dev@example.com"
     assert mail.get_body(("html",)) is None
@@ -145,10 +146,10 @@ def test_alert_arrives_once_with_its_command_and_runbook(webhook: Webhook, alarm
     assert {"Run: bulkhead status", "Runbook: https://example.com/runbook#custom"} <= set(lines)
 
     attachments = [request["message"]["attachments"][0] for request in webhook.requests("/slack")]
-    (attachment,) = (attachment for attachment in attachments if name in attachment["text"])
+    (attachment,) = (attachment for attachment in attachments if code in attachment["text"])
     assert attachment["title"] == mail["Subject"]
     assert attachment["text"].splitlines()[:2] == [
-        f"Alarm {name} &lt;!channel&gt; &amp; more",
+        f"Alarm {code} &lt;!channel&gt; &amp; more",
         "Run `bulkhead status` <https://example.com/runbook#custom|Runbook>",
     ]
 
@@ -161,17 +162,17 @@ def test_silence_of_a_host_mutes_its_warnings_until_it_is_expired(webhook: Webho
         assert re.search(rf"^{silence} .*new disks", bulkhead("silence"), re.MULTILINE)
         assert ("alerts_silenced", silence) in {(n["code"], n["subject"]) for n in status()["notices"]}
         muted, outage, other = alarm("db1"), alarm("db1", "critical"), alarm("builder1")
-        webhook.wait_for("custom_outage", DELIVERY_SECONDS, name=outage)
-        webhook.wait_for("custom_warning", DELIVERY_SECONDS, name=other)
+        webhook.wait_for(outage, DELIVERY_SECONDS)
+        webhook.wait_for(other, DELIVERY_SECONDS)
         wait_until(
             lambda: states(muted) == {"suppressed"}, 60, "both monitors mute the warning", poll_seconds=3
         )
-        assert muted not in {alert.labels.get("name") for alert in webhook.alerts()}
-        assert outage in {alert.labels.get("name") for alert in webhook.alerts("/pager")}
+        assert muted not in {alert.labels.get("code") for alert in webhook.alerts()}
+        assert outage in {alert.labels.get("code") for alert in webhook.alerts("/pager")}
     finally:
         bulkhead("silence", "--expire", silence)
     assert bulkhead("silence").strip() == "No silences."
-    webhook.wait_for("custom_warning", DELIVERY_SECONDS, name=muted)
+    webhook.wait_for(muted, DELIVERY_SECONDS)
 
 
 def test_operation_inhibits_only_alerts_that_allow_it(webhook: Webhook, alarm: Alarm) -> None:
@@ -185,12 +186,12 @@ def test_operation_inhibits_only_alerts_that_allow_it(webhook: Webhook, alarm: A
     announce_operation(600)
     try:
         inhibited, outage = alarm("db1", operations="suppress"), alarm("db1", "critical")
-        webhook.wait_for("custom_outage", DELIVERY_SECONDS, name=outage)
+        webhook.wait_for(outage, DELIVERY_SECONDS)
         wait_until(
             lambda: states(inhibited) == {"suppressed"}, 60, "both monitors inhibit it", poll_seconds=3
         )
         assert "OperationRunning" not in {alert.labels["alertname"] for alert in webhook.alerts()}
-        assert inhibited not in {alert.labels.get("name") for alert in webhook.alerts()}
+        assert inhibited not in {alert.labels.get("code") for alert in webhook.alerts()}
     finally:
         announce_operation(0)
 
