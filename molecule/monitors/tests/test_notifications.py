@@ -111,6 +111,10 @@ def states(code: str) -> set[str]:
     return {alert[0]["status"]["state"] if alert else "absent" for alert in alerts}
 
 
+def monitor_findings() -> set[tuple[str, str]]:
+    return {(code, subject) for code, subject in findings() if code.startswith("monitor_")}
+
+
 def test_every_receiver_gets_the_test_from_every_monitor(webhook: Webhook) -> None:
     output = bulkhead("alerts.test")
     hosts = [host.name for host in inventory.load().hosts("monitors")]
@@ -212,7 +216,7 @@ def test_failing_receiver_is_reported_without_its_url() -> None:
         expected = {
             ("monitor_notifications_failing", host.name) for host in inventory.load().hosts("monitors")
         }
-        assert look_until(findings, expected.__eq__, seconds=90, poll_seconds=5) == expected
+        assert look_until(monitor_findings, expected.__eq__, seconds=90, poll_seconds=5) == expected
         # The mail server's own command line has its password.
         traces = on(
             "app2", "journalctl --since=-1h --output=cat | grep -c PRIVAT[E]; pgrep -cf PRIVAT[E]; true"
