@@ -7,13 +7,13 @@ SHELL := /bin/bash
 LAB := scripts/with-environment lab
 # The longest first. keepalived has the shortest timeouts, so it runs late, when only short scenarios are left. The
 # cluster scenario runs alone, because its thirteen nodes need both cores.
-SCENARIOS := restore nfs_server haproxy etcd pki keepalived base
+SCENARIOS := haproxy etcd pki keepalived base
 # Only in `make prove`: faults of databases, application servers, workers and brokers (the cluster verifies these
-# roles), further scenarios with NFS, whose nodes need their own kernels, commands on worker hosts, the cache, backups,
+# roles), scenarios with NFS, whose nodes need their own kernels, commands on worker hosts, the cache, restores,
 # the move of a database, connection pooling, a project from a Git URL, addresses and disks in an emulated cloud, and
 # the copy of production to staging.
-LONG_SCENARIOS := postgres gunicorn celery rabbitmq pgbouncer project cloud nfs_client repository_ssh processes valkey \
-    cloud_addresses database_import volume_backups staging
+LONG_SCENARIOS := postgres restore nfs_server gunicorn celery rabbitmq pgbouncer project cloud nfs_client \
+    repository_ssh processes valkey cloud_addresses database_import volume_backups staging
 
 .PHONY: help
 help: ## List the targets
@@ -35,7 +35,7 @@ CHECKED := quick
 
 .PHONY: test
 test: ## Run the checks, the cluster scenario and the roles' scenarios
-	@$(MAKE) --no-print-directory --jobs 2 CHECKED=whole check image
+	@$(MAKE) --no-print-directory CHECKED=whole check
 	$(MAKE) --no-print-directory scenarios
 
 .PHONY: check
@@ -44,7 +44,7 @@ check: check-image ## Run linters, unit and policy tests (about a minute)
 	scripts/check $(CHECKED)
 
 .PHONY: scenarios
-scenarios: env image
+scenarios: check-image
 	@scripts/scenarios --alone cluster $(SCENARIOS)
 
 .PHONY: scenario
@@ -65,6 +65,7 @@ prove: env image ## Run all scenarios with their long tests
 	scripts/scenarios backups
 	scripts/scenarios sequence
 	scripts/scenarios hosts
+	scripts/scenarios monitors
 	scripts/scenarios $(LONG_SCENARIOS) $(SCENARIOS)
 
 .PHONY: docs
@@ -85,7 +86,7 @@ check-image: env
 	@scripts/host-packages
 	$(LAB) lab/image/build check
 
-# It takes minutes, so `make test` builds it during the checks.
+# For hosts with their own kernel. It takes minutes, and `make test` does not need it.
 .PHONY: image
 image: check-image
 	@$(LAB) lab/image/build kernel
