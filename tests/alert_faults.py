@@ -16,6 +16,7 @@ from bulkhead.config.inventory import load
 from bulkhead.status.outside import Connection, client_context, public_name
 from scripts.alert_reference import alerts
 from tests.lab_operator import on
+from tests.scenario import wait_until
 from tests.webhook import Webhook
 
 POLL_SECONDS = 3
@@ -72,6 +73,13 @@ def wait_until_clear(matches: Callable[[Mapping[str, str]], bool]) -> None:
         poll_seconds=5,
     )
     assert not active
+
+
+def assert_collectors_work(since: float) -> None:
+    """Checks a run of the collectors that log in, which run at least every 30 s."""
+    recent = f"bulkhead_metrics_timestamp_seconds > {since + 45}"
+    wait_until(lambda: len(query(recent)) == len(inventory().everyone), 180, "new metrics", poll_seconds=5)
+    assert query("bulkhead_collector_up == 0") == []
 
 
 @contextmanager

@@ -11,6 +11,7 @@ import yaml
 from monitoring import assert_all_targets_up, monitors
 
 from bulkhead.config import secrets
+from tests.alert_faults import assert_collectors_work
 from tests.lab_operator import INVENTORY, STATE, bulkhead, healthy_status, on
 from tests.scenario import wait_until
 
@@ -72,6 +73,7 @@ def test_scraping_survives_new_passwords_and_certificates() -> None:
     bulkhead("secrets", "--rotate", "--revoke")
     bulkhead("converge")
     assert on("db1", "cat /etc/bulkhead/pki/node.crt") != certificate
+    assert_collectors_work(since=time.time())
     assert_all_targets_up(since=time.time())
     assert_alertmanagers_are_clustered()
     healthy_status()
