@@ -25,5 +25,6 @@ Controller(
     require_starttls=True,
     auth_required=True,
     authenticator=authenticate,
+    auth_exclude_mechanism=["LOGIN"],  # its prompts are not the usual ones, and Alertmanager refuses them
 ).start()
 signal.pause()
