@@ -67,7 +67,8 @@ def test_an_exception_is_logged_once_with_release_and_request(cluster, django, p
 
 def test_other_handlers_still_get_the_exception(cluster, django):
     fail(cluster, "/fail?logging=file")
-    assert EXCEPTION in cluster.node(f"cat /run/example/web@{django.id}/log").stdout
+    command = f"cat /run/example/web@{django.id}/log"
+    assert look_until(lambda: EXCEPTION in cluster.node(command).stdout, seconds=30, poll_seconds=0.2)
 
 
 @pytest.mark.usefixtures("django")

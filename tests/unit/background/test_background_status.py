@@ -98,7 +98,7 @@ def test_the_screen_says_where_each_runs_and_how_the_last_run_ended() -> None:
             {"processes": {"events": {RELEASE: "activating/auto-restart"}, "events.2": WELL}},
             "process_down",
             "events",
-            "-u 'forge-process-events@*'",
+            "--unit 'forge-process-events@*'",
         ),
         ({"singles": {"bot": {}}}, "process_down", "bot", "bulkhead undrain worker2"),
         (

@@ -26,7 +26,7 @@ def test_the_commands() -> None:
         "brokers.restart", "workers.restart", "db.switchover", "db.patch", "db.reinit", "db.backup",
         "db.import", "db.restore", "db.drill", "db.copy",
         "recover", "db.promote", "patch", "host.add", "host.replace", "host.remove",
-        "alerts.test", "silence",
+        "logs", "alerts.test", "silence",
         "repos.move", "volumes.show", "volumes.evacuate", "volumes.confirm",
         "volumes.backup", "volumes.restore", "volumes.drill", "dashboard",
     }  # fmt: skip

@@ -59,8 +59,8 @@ def test_good_backups() -> None:
 @pytest.mark.parametrize(
     ("changes", "code", "value", "mend"),
     [
-        ({"error": "[049]: timeout"}, "backup_failed", "[049]: timeout", "-u postgres-backup@due"),
-        ({"archived": time.time() - HOUR}, "wal_archive_lag", "db1", "-u patroni"),
+        ({"error": "[049]: timeout"}, "backup_failed", "[049]: timeout", "--unit postgres-backup@due"),
+        ({"archived": time.time() - HOUR}, "wal_archive_lag", "db1", "--unit patroni"),
         (
             {"lost_since": 1_000_000_000},
             "wal_archive_gap",
@@ -78,7 +78,7 @@ def test_old_backups_and_drills() -> None:
     seen = see(cluster({"proven": drilled(20), "failed": drilled(1, "no marker")}, backups=[old]))
     assert finding(seen, "backup_overdue", "builder1", "3 d").mend == "bulkhead db.backup"
     failed = finding(seen, "restore_drill_failed", "db1", "no marker")
-    assert "-u bulkhead-restore-drill" in failed.mend
+    assert "--unit bulkhead-restore-drill" in failed.mend
     assert finding(seen, "restore_drill_overdue", "example", "20 d").mend == "bulkhead db.drill"
 
 

@@ -9,7 +9,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[3]
 WORKER = """
 class ThreadWorker:
-    set_accept_enabled = accept = notify = handle_request = _cap_keepalive = None
+    set_accept_enabled = accept = notify = handle = handle_request = _cap_keepalive = None
 """
 
 

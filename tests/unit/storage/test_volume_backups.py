@@ -110,7 +110,7 @@ def test_good_backups() -> None:
             {"volume3": volume(error="it is not mounted")},
             "volume_backup_failed",
             "it is not mounted",
-            "-u volume-backup@due",
+            "--unit volume-backup@due",
         ),
         (
             {"volume3": volume(suspect="it has only 1 of the 200 files")},
@@ -122,7 +122,7 @@ def test_good_backups() -> None:
             {"volume3": volume(suspect="it has only 1 of the 200 files", error="no route")},
             "volume_backup_failed",
             "no route",
-            "-u volume-backup@due",
+            "--unit volume-backup@due",
         ),
         (
             {"volume3": volume(last=time.time() - 3 * 86400)},
