@@ -26,7 +26,9 @@ class Query:
         if "{{" not in self.name:
             return self.expr
         peaks = f"max_over_time(({self.expr})[$__range:$__interval] @ end())"
-        return f"({self.expr}) and topk({count}, {peaks})"
+        # A subquery's steps are aligned to the epoch, so the first misses series younger than one step.
+        latest = f"max_over_time(({self.expr})[{SCRAPE_SECONDS}s:{SCRAPE_SECONDS}s] @ end())"
+        return f"({self.expr}) and topk({count}, {peaks} or {latest})"
 
 
 @dataclass(frozen=True)
