@@ -21,7 +21,7 @@ from bulkhead.terminal.screen import operation
     request="Only this request or task, from the load balancer to the tasks that it sent.",
     pool="Only this pool and its requests.",
     queue="Only this queue's workers.",
-    unit="Only this systemd unit, such as patroni.",
+    unit="Only these systemd units, such as patroni,etcd.",
     json="One JSON object for each entry.",
 )
 def logs(

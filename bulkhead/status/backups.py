@@ -21,7 +21,7 @@ OLD_SECONDS = 36 * 3600
 BEHIND_SECONDS = 600
 # A drill runs each week.
 PROVEN_SECONDS = 15 * 86400
-SERVICE = "postgres-backup@due -u postgres-backup@tick"
+SERVICE = "postgres-backup@due,postgres-backup@tick"
 
 
 @dataclass(frozen=True)

@@ -49,6 +49,8 @@ HOSTS_TIMEOUT_SECONDS = 3.5
 PATIENCE_SECONDS = 10.0
 # The probe's share of that time, without its start and the network.
 PATIENT_PROBE_SECONDS = 8.0
+# On a host under load, where the login and the probe's start take seconds too.
+LOADED_PROBE_SECONDS = 5.0
 # Public addresses are asked first: starting a program on every host would slow their answers.
 AHEAD_SECONDS = 0.3
 
@@ -273,7 +275,10 @@ def _look(
     parts, services = parts_of(inventory, host)
     parts += extra_parts
     settings: dict[str, Any] = {"parts": parts, "services": services, "node_address": host.node_address}
-    settings["limit_seconds" if patient else "loaded_limit_seconds"] = PATIENT_PROBE_SECONDS
+    if patient:
+        settings["limit_seconds"] = PATIENT_PROBE_SECONDS
+    else:
+        settings["loaded_limit_seconds"] = LOADED_PROBE_SECONDS
     secrets: dict[str, object] = {}
     settings["disks"] = disks.places(inventory, host)
     if mounted := disks.mounted_volumes(inventory, host):

@@ -49,7 +49,9 @@ def waiting() -> dict[str, int]:
     statistics = ask_haproxy(str(QUEUE_SOCKET), "show stat", 1)
     rows = csv.DictReader(statistics.removeprefix("# ").splitlines())
     counts = {row["pxname"]: int(row["qcur"]) for row in rows if row["svname"] == "BACKEND"}
-    return {name.removeprefix(QUEUE): count for name, count in counts.items() if count}
+    return {
+        name.removeprefix(QUEUE): count for name, count in counts.items() if count and name.startswith(QUEUE)
+    }
 
 
 def slow_requests() -> list[dict[str, Any]]:

@@ -47,7 +47,7 @@ class Printer:
         message = _request(entry["request"]) if "request" in entry else entry["message"]
         first, *rest = [printable(line.expandtabs(4)) for line in message.rstrip().split("\n")]
         if same_as:
-            first, rest = f"{first}: {rest[-1].strip()} (traceback {same_as})", []
+            first, rest = f"{first}: {_exception(rest)} (traceback {same_as})", []
         labels = "".join(
             f"  {name}={printable(entry[key])}"
             for name, key in (("request", "request_id"), ("task", "task_id"), ("release", "release"))
@@ -74,8 +74,14 @@ def local_time(microseconds: int) -> str:
 
 def _traceback(entry: Entry) -> str:
     """The lines after the first of a long message with a traceback, or ""."""
-    rest = str(entry["message"]).partition("\n")[2]
+    rest = str(entry["message"]).rstrip().partition("\n")[2]
     return rest if '  File "' in rest and rest.count("\n") + 1 >= MIN_FOLDED_LINES else ""
+
+
+def _exception(lines: Sequence[str]) -> str:
+    """The first line of the exception, which follows the last frame."""
+    last_frame = max(index for index, line in enumerate(lines) if '  File "' in line)
+    return next((line for line in lines[last_frame + 1 :] if not line.startswith(" ")), "")
 
 
 def _request(event: dict[str, Any]) -> str:

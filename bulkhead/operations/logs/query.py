@@ -112,7 +112,7 @@ def _select(inventory: Inventory, names: Collection[str]) -> list[Host]:
 
 def _units(inventory: Inventory, options: Options) -> tuple[str, ...]:
     application = inventory.application
-    units = [options.unit] if options.unit else []
+    units = options.unit.split(",") if options.unit else []
     for kind, name, prefix in (("pool", options.pool, ""), ("queue", options.queue, "queue-")):
         if name is None:
             continue
