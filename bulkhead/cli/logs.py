@@ -14,7 +14,7 @@ from bulkhead.terminal.screen import operation
     target="Hosts or groups, separated by commas. Default: all.",
     follow="Keep printing new entries.",
     since="A duration or a time: 10m, 2d, 14:30. Default: 1h; with --unit or --request, 14d.",
-    until="The same, for the end.",
+    until="The end of the period, in the form of --since.",
     lines="Print at most this many of the last entries. Default: 50; with --since, 1000.",
     grep="Only messages that match this regular expression.",
     errors="Only errors, tracebacks and failed requests.",
@@ -51,3 +51,4 @@ def logs(
 
 
 logs.operand_anywhere = True
+logs.short_flags = {"lines": ["n"], "until": []}  # as in journalctl and tail

@@ -9,7 +9,8 @@ import os
 import re
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from types import MappingProxyType
 from typing import Any, ParamSpec, TextIO
 
 import fabric
@@ -92,6 +93,11 @@ class Task(fabric.tasks.Task):  # type: ignore[misc]  # Fabric has no types
 
     optional_operand = ""
     operand_anywhere = False  # also after options; `fab` then cannot run another task after this one
+    short_flags: Mapping[str, Sequence[str]] = MappingProxyType({})  # instead of those that Invoke chooses
+
+    def arg_opts(self, name: str, default: str, taken_names: set[str]) -> dict[str, Any]:
+        options: dict[str, Any] = super().arg_opts(name, default, taken_names)
+        return {**options, "names": [name, *self.short_flags[name]]} if name in self.short_flags else options
 
     def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Any]:
         arguments: list[Any] = super().get_arguments(ignore_unknown_help)

@@ -136,7 +136,7 @@ class Merge:
         entries, self._entries = sorted(self._entries, key=lambda entry: entry["at"]), []
         self._printer.print(entries[-limit:] if limit else entries)
         if limit is not None and len(entries) >= limit and not self._query.follow:
-            note(f"These are the last {limit} entries. For more: --lines {min(10 * limit, MAX_LINES)}")
+            note(f"Earlier entries are omitted. For more: --lines {min(10 * limit, MAX_LINES)}")
         self._printed = time.monotonic()
 
     def _lose(self, host: str, reason: str) -> None:
