@@ -470,7 +470,7 @@ def prometheus(settings: Settings) -> dict[str, Any]:
 def failing_receivers_query(selector: str) -> str:
     """PromQL for the receivers whose last request within a day failed.
 
-    increase() misses requests right after a reload, which resets the counters. So their values count too.
+    increase() misses the requests before the first scrape of a new receiver, so the totals count too.
     """
     failed = f"alertmanager_notification_requests_failed_total{{{selector}}}"
     total = f"alertmanager_notification_requests_total{{{selector}}}"

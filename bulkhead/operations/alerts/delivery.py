@@ -32,7 +32,7 @@ LOGGED_ERROR = re.compile(r'\berr="((?:[^"\\]|\\.)*)"')
 
 @dataclass(frozen=True)
 class Attempts:
-    """Alertmanager's requests to each receiver since its last reload."""
+    """Alertmanager's counts of its requests to each receiver."""
 
     accepted: Counter[str]
     failed: Counter[str]
