@@ -100,9 +100,9 @@ class Task(fabric.tasks.Task):  # type: ignore[misc]  # Fabric has no types
         return {**options, "names": [name, *self.short_flags[name]]} if name in self.short_flags else options
 
     def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Any]:
-        texts: dict[str, str] = dict(vars(self)["help"])
+        texts = dict(self.help)
         arguments: list[Any] = super().get_arguments(ignore_unknown_help)
-        vars(self)["help"] = texts  # Invoke removes each text that it uses
+        self.help.update(texts)  # Invoke removes each text that it uses
         others = [each for each in arguments if each.positional and each.name != self.optional_operand]
         for argument in arguments:
             if argument.name == self.optional_operand and self.operand_anywhere:
