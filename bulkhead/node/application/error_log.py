@@ -79,8 +79,8 @@ def install() -> None:
         if not (fields and _is_journal(handler.stream) and _send_record(handler, record, fields)):
             emit(handler, record)
 
-    logging.Handler.handle = handle_once  # type: ignore[method-assign,assignment]  # see the docstring
-    logging.StreamHandler.emit = emit_with_fields  # type: ignore[method-assign,assignment]  # the same
+    logging.Handler.handle = handle_once  # type: ignore[method-assign,assignment]  # logging has no hook
+    logging.StreamHandler.emit = emit_with_fields  # type: ignore[method-assign,assignment]  # no hook here
     if "django" in sys.modules:
         from django.core.signals import got_request_exception
 
