@@ -1,8 +1,9 @@
-"""A bucket instead of a host: moto speaks S3's protocol, and HAProxy adds TLS with the cluster's CA."""
+"""Backups in a bucket instead of on a host."""
 
 import json
 import re
 from collections.abc import Iterator
+from functools import partial
 
 import pytest
 from backups import (
@@ -24,49 +25,16 @@ from backups import (
     work,
 )
 
+from tests.bucket import bucket_variables, serving_bucket
 from tests.scenario import only_long, wait_until
 
-PORT = 9000
-PROXY = f"""
-defaults
-  mode http
-  timeout connect 5s
-  timeout client 60s
-  timeout server 60s
-listen s3
-  bind {REPOSITORY_ADDRESS}:{PORT} ssl crt /root/s3.pem
-  server moto 127.0.0.1:5000
-"""
-BUCKET = {
-    "backup_s3": {
-        "bucket": "example-backups",
-        "region": "eu-central-1",
-        "endpoint": REPOSITORY_ADDRESS,
-        "port": PORT,
-        "ca_file": "/etc/bulkhead/pki/ca.crt",
-        "key": "test_access_key",
-        "secret": "test_secret_key",
-    },
-    "test_access_key": "access",
-    "test_secret_key": "a-secret-key",
-}
+BUCKET = bucket_variables("backup_s3", "example-backups", REPOSITORY_ADDRESS)
 
 
 @pytest.fixture
 def bucket() -> Iterator[None]:
-    for command in (
-        "apt-get -qq install --no-install-recommends python3-venv haproxy curl >/dev/null",
-        "python3 -m venv /opt/moto",
-        "/opt/moto/bin/pip --quiet install --no-compile 'moto[server,s3]==5.2.1'",
-        "cat /etc/bulkhead/pki/node.crt /etc/bulkhead/pki/node.key > /root/s3.pem",
-        f"echo '{PROXY}' > /root/s3.cfg",
-        "systemd-run --quiet --collect --unit=s3-moto /opt/moto/bin/moto_server -H 127.0.0.1 -p 5000",
-        "systemd-run --quiet --collect --unit=s3-tls /usr/sbin/haproxy -db -f /root/s3.cfg",
-        "curl -sf --retry 30 --retry-delay 1 --retry-connrefused -X PUT localhost:5000/example-backups",
-    ):
-        on_node(REPOSITORY, command)
-    yield
-    on_node(REPOSITORY, "systemctl stop s3-moto s3-tls")
+    with serving_bucket("example-backups", REPOSITORY_ADDRESS, partial(on_node, REPOSITORY)):
+        yield
 
 
 def assert_fenced_member_cannot_archive(primary: str) -> None:
