@@ -62,7 +62,7 @@ infra: env ## Run tests/infra against the running lab
 
 .PHONY: prove
 prove: env image ## Run all scenarios with their long tests; resumes an earlier run of this commit
-	@scripts/prove builds cluster upgrade $(SOLO_SCENARIOS) '$(LONG_SCENARIOS)'
+	@scripts/prove unit cluster upgrade $(SOLO_SCENARIOS) '$(LONG_SCENARIOS)'
 
 .PHONY: docs
 docs: env ## Generate the reference pages of the manual

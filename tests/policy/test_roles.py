@@ -13,7 +13,7 @@ ROLES = sorted(path for path in (ROOT / "roles").iterdir() if path.is_dir())
 
 
 def load(path: Path) -> Any:
-    return yaml.safe_load(path.read_text()) or {}
+    return yaml.load(path.read_text(), Loader=yaml.CSafeLoader) or {}
 
 
 @pytest.fixture(params=ROLES, ids=lambda path: path.name)

@@ -18,6 +18,7 @@ from bulkhead.config.logins import PREVIOUS, previous_logins
 from bulkhead.config.secrets_file import Encrypted, in_clear
 from bulkhead.config.vault import encrypted
 from bulkhead.errors import FailedError, SettingsError
+from tests.scenario import shortened
 
 NAMES = ["DJANGO_SECRET_KEY"]
 
@@ -169,7 +170,7 @@ def test_no_test_has_a_password_in_its_name(password: str, request: pytest.Fixtu
     assert password not in request.node.nodeid
 
 
-@pytest.mark.parametrize("form", ["clear", "vault", "single values"])
+@pytest.mark.parametrize("form", shortened(["clear", "vault", "single values"], ["clear"]))
 def test_a_rotation_replaces_passwords_and_their_users(
     tmp_path: Path, generated_secrets: dict[str, object], form: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
