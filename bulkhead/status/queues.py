@@ -150,7 +150,7 @@ def _other(queue: rabbitmq.Queue) -> Queue:
 def _report_unlisted(judge: Judge, rows: list[Queue]) -> None:
     hint = "bulkhead converge   # after you list it there: docs/application.md"
     if len(rows) > MAX_UNLISTED_FINDINGS:
-        names = [row.name for row in rows]
+        names = [row.name for row in sorted(rows, key=lambda row: -row.messages)]
         message = (
             f"queues {listed(names)} are stuck: no worker consumes their "
             f"{messages(sum(row.messages for row in rows))}: application.queues does not list them"

@@ -40,6 +40,7 @@ STATE_LABELS = {
     "serves": "serving",
     "without data": "not synced",
     "not there": "not declared",
+    "no leader yet": "no leader",
     "works": "active",
     "waits": "backlog",
     "grows": "growing",

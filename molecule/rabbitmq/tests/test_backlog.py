@@ -83,7 +83,7 @@ def test_commands_work_with_many_queues_and_messages(host_megabytes: int) -> Non
             wait_for_depths(command, queues)
             shown = bulkhead(command).stdout
             print(shown)
-            assert "forge.many.long" in shown
+            assert "queues forge.many.long, " in shown, "the longest queue comes first"
             assert len(shown.splitlines()) < 100
         restart = bulkhead("brokers.restart", "--yes")
         print(restart.stdout)
