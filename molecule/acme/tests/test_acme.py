@@ -194,6 +194,7 @@ def test_new_account_key_gets_new_certificates() -> None:
 
 
 def test_rebuilt_load_balancer_borrows_certificates_until_it_has_its_own() -> None:
+    converge()  # with the inventory's account key, lb1 returns to its earlier certificates
     destroy("lb2")
     create_machines()
     run("ansible-playbook", "playbooks/base.yml", "--limit", "lb2")
