@@ -9,6 +9,7 @@ from urllib.parse import quote
 from celery import Celery, Task
 from celery.worker.consumer import Consumer as CeleryConsumer
 from kombu import Connection, Exchange, Queue
+from kombu.exceptions import ChannelError
 
 QUEUES = os.environ.get("QUEUES", "default").split(",")
 EXCHANGE = Exchange("hello", type="topic")  # the name must start with the application's name
@@ -64,6 +65,8 @@ app.autodiscover_tasks(["hello"])
 # its connection is kept until it responds again. Otherwise each request would leak another one.
 blocked: list[Connection] = []
 blocked_lock = threading.Lock()
+# A process declares each queue once, because declarations block while a broker joins, returns or dies.
+declared: set[str] = set()
 
 
 def send(task: Task, *arguments: object, queue: str = QUEUES[0]) -> None:
@@ -81,8 +84,16 @@ def send(task: Task, *arguments: object, queue: str = QUEUES[0]) -> None:
     }
     options = app.conf.broker_transport_options | single_attempt
     connection = app.connection_for_write(connect_timeout=1, heartbeat=0, transport_options=options)
+    declare = [] if queue in declared else None
     try:
-        task.apply_async(arguments, queue=queue, connection=connection, retry=False)
+        # `mandatory`: if the queue was deleted, the broker returns the message instead of dropping it.
+        task.apply_async(
+            arguments, queue=queue, connection=connection, retry=False, declare=declare, mandatory=True
+        )
+        declared.add(queue)
+    except ChannelError:
+        declared.discard(queue)
+        raise
     finally:
         if connection not in blocked:
             connection.release()
