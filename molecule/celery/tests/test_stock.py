@@ -34,6 +34,12 @@ def lateness(name, due):
 
 
 @app.task
+def occupy(seconds):
+    print("occupied")
+    time.sleep(seconds)  # a long task
+
+
+@app.task
 def relay():
     fail.delay()
 
@@ -196,3 +202,19 @@ def test_a_failed_task_is_logged_once_with_the_request_that_caused_it(shop: Shop
     assert entry["message"].startswith("Unhandled exception in task shop.fail\nTraceback")
     assert entry["task_id"]
     assert entry["release"] in shop.unit
+
+
+@only_long
+def test_busy_worker_keeps_its_prefetch_count_after_a_reconnect(shop: Shop) -> None:
+    def consumers() -> dict[str, int]:
+        fields = "queue_name channel_pid prefetch_count"
+        rows = json.loads(shop.broker(f"list_consumers --vhost forge --formatter json {fields}"))
+        return {row["channel_pid"]: row["prefetch_count"] for row in rows if row["queue_name"] == QUEUE}
+
+    log = f"journalctl --output=cat --unit={shop.unit}"
+    shop.run("python", "-c", "import shop; shop.occupy.delay(45); shop.occupy.delay(45)")
+    wait_until(lambda: shop.node(log).count("] occupied") == 2, "both processes are busy")
+    before = consumers()
+    shop.broker("close_all_connections --vhost forge test")
+    wait_until(lambda: consumers().keys() - before.keys(), "the worker consumes again")
+    assert list(consumers().values()) == [2]
