@@ -15,9 +15,8 @@ from breaking import wait_well
 
 from bulkhead.config.places import project
 from bulkhead.operations.drills.faults import FAULTS
-from tests.scenario import only_long, shortened, wait_until
+from tests.scenario import only_long, wait_until
 
-SHORT = ("lb.freeze",)
 SECONDS = 4
 # The default rate can saturate two cores. Then keepalived is late, and a VIP moves before the fault.
 RATE = "--rate=15"
@@ -35,7 +34,8 @@ TOLD_SECONDS = 60
 Fab = Callable[..., subprocess.CompletedProcess[str]]
 
 
-@pytest.mark.parametrize("name", shortened(FAULTS, SHORT))
+@only_long
+@pytest.mark.parametrize("name", FAULTS)
 def test_drill_reports_its_result_and_restores_the_cluster(name: str, fab: Fab) -> None:
     result = fab("drill", name, f"--duration={SECONDS}", RATE, DRAIN, "--yes")
     print(result.stdout + result.stderr)
