@@ -2,7 +2,10 @@
 
 from breaking import require_nothing_lost, ssh, status, users, wait_begun, wait_well
 
+from tests.scenario import only_long
 
+
+@only_long
 def test_hosts_leave_the_cluster_and_are_added_again(inventory, token, fab):
     def bulkhead(*arguments):
         result = fab(*arguments, "--yes", timeout=1200)
