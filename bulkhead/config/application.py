@@ -163,6 +163,11 @@ class Application(Model):
         description="`transaction`: requests and tasks share connections to PostgreSQL, and have one only "
         "during a transaction. Default: each thread has its own.",
     )
+    hold_reads: bool = Field(
+        False,
+        description="`true`: during a database failover, GET and HEAD requests wait for the new primary, as "
+        "writes do. Leave it `false` if the application can read from the standbys.",
+    )
     storage: Command | None = Field(
         None, description="Command that lists and moves repositories. Required if volumes have repositories."
     )

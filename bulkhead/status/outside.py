@@ -37,7 +37,9 @@ def ask(inventory: Inventory, address: VirtualAddress) -> Answer:
     started = time.monotonic()
     try:
         connection = _connected(inventory, address.address, name)
-        connection.request("GET", path, headers={"Host": host, "User-Agent": "bulkhead-status"})
+        # With `Prefer`, the load balancer does not hold the request during a database failover.
+        headers = {"Host": host, "User-Agent": "bulkhead-status", "Prefer": "wait=0"}
+        connection.request("GET", path, headers=headers)
         response = connection.getresponse()
         code: int | None = response.status
         location = response.headers.get("Location")

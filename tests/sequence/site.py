@@ -17,10 +17,14 @@ from bulkhead.status.outside import Connection, client_context
 from tests.sequence.model import Write
 
 TIMEOUT_SECONDS = 15
+# Longer than a load balancer holds requests during a failover. Otherwise a write could follow its timeout.
+PATIENT_SECONDS = 60
 WRITE_PAUSE_SECONDS = 0.4
 
 
 class Site:
+    response_seconds = TIMEOUT_SECONDS
+
     def __init__(self, inventory: Inventory) -> None:
         self.addresses = inventory.public_addresses
         self._name = inventory.variables["public_names"][0]
@@ -35,6 +39,8 @@ class Site:
         connection = Connection(address, self._name, self._context, timeout_seconds=TIMEOUT_SECONDS)
         try:
             with closing(connection):
+                connection.connect()
+                connection.sock.settimeout(self.response_seconds)
                 connection.request(method, path, headers={"Host": self._name})
                 response = connection.getresponse()
                 if response.status == 200:
@@ -50,6 +56,7 @@ class Site:
         An attempt is listed before it is sent, because a reader may see its row before the response arrives.
         """
         stop = threading.Event()
+        self.response_seconds = PATIENT_SECONDS
 
         def insert_rows() -> None:
             # Starts above the numbers of earlier runs, including those that a restore has undone.

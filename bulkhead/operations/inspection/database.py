@@ -55,6 +55,8 @@ def decide(settings: Settings, description: Description) -> None:
     age = "0" if "asgi" in description.application else '0 if _options.get("pool") else 300'
     description.state(_DATABASE.format(engine=engine, age=age))
     _aliases(settings, description)
+    if not any("DATABASE_STANDBY_PORT" in ast.unparse(statement.value) for statement in settings.statements):
+        description.application["hold_reads"] = Line(True, "during a database failover")
     for statement in settings.current("DATABASES"):
         if isinstance(statement.value, ast.Dict):
             for alias in map(constant, statement.value.keys):

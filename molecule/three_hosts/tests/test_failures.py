@@ -1,5 +1,7 @@
 """Three hosts without virtual IPs survive a deploy, a patch and the loss of any one of them."""
 
+import time
+
 import pytest
 
 from bulkhead.config import inventory
@@ -13,6 +15,8 @@ from tests.sequence.site import Site
 
 HOSTS = ("host1", "host2", "host3")
 FAILOVER_SECONDS = 60  # docs/load-balancers.md
+DETECTION_SECONDS = 12  # docs/databases.md, with a margin for slow machines
+HOLD_SECONDS = 40
 
 
 def health_of(host: str) -> int | None:
@@ -47,12 +51,18 @@ def test_primary_host_dies_and_returns(load: Load) -> None:
     try:
         with load.counted(f"crash of {primary}, the primary") as counts:
             run("podman", "kill", container(primary))
+            killed = time.time()
         assert {("host_unreachable", primary), ("host_endpoint_failing", primary)} <= findings()
     finally:
         run("podman", "start", container(primary))
     assert healthy_status()["database"]["leader"] != primary
     times = [request.sent for request in counts.failed] or [0]
     assert max(times) - min(times) < FAILOVER_SECONDS
+    assert not [
+        str(request)
+        for request in counts.failed
+        if request.kind != "jobs" and DETECTION_SECONDS < request.sent - killed < HOLD_SECONDS
+    ]
 
 
 @only_long

@@ -18,6 +18,13 @@ haproxy_pgbouncer_port: 0
 haproxy_postgres_roles:
   - {name: primary, port: 5432, check_path: /primary}
   - {name: replica, port: 5433, check_path: "/quorum?lag=2GB"}
+# A failover takes 20 to 30 s. After a longer outage, the application's own error page is the better response.
+haproxy_failover_hold_seconds: 45
+# They all reach the application at once afterwards, and its queues would reject more.
+haproxy_failover_hold_requests: 1000
+# An application may serve reads from the standbys or a cache.
+haproxy_failover_holds_reads: false
+haproxy_health_check_paths: []
 
 # The AMQP front end needs both addresses and brokers.
 haproxy_rabbitmq_servers: []

@@ -126,6 +126,23 @@ argument_specs:
         type: int
         default: 10
         description: Time until a returning server gets its full share of requests, so that its caches can fill.
+      haproxy_failover_hold_seconds:
+        type: int
+        default: 45
+        description: Requests wait for a new database primary until this long after the old one's loss. 0 to 55.
+      haproxy_failover_hold_requests:
+        type: int
+        default: 1000
+        description: Requests that may wait for a primary on each load balancer. Further ones reach the application.
+      haproxy_failover_holds_reads:
+        type: bool
+        default: false
+        description: Whether GET, HEAD and OPTIONS requests also wait for a primary.
+      haproxy_health_check_paths:
+        type: list
+        elements: str
+        default: []
+        description: The application's health check paths, which never wait for a primary.
       haproxy_memory_megabytes:
         type: int
         required: true

@@ -30,6 +30,10 @@ __haproxy_rules:
     otherwise: >-
       haproxy_memory_megabytes must be at least 64, not {{ haproxy_memory_megabytes }}. Use a host with more memory
       (node_memory_megabytes).
+  - holds: "{{ 0 <= haproxy_failover_hold_seconds <= 55 }}"
+    otherwise: >-
+      haproxy_failover_hold_seconds must be from 0 to 55, not {{ haproxy_failover_hold_seconds }}, because silent
+      clients time out after 60 s.
   - holds: "{{ (haproxy_stats_password | string) is regex('^[!-&(-~]{8,}$') }}"
     otherwise: >-
       haproxy_stats_password must have at least 8 characters, without spaces and single quotes. Change it in the

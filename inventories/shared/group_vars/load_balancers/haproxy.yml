@@ -15,6 +15,8 @@ haproxy_pools: >-
 haproxy_file_urls: >-
   {{ ['static', 'media'] | map('extract', application | described) | select | map(attribute='url') | select | list }}
 haproxy_postgres_servers: "{{ groups[databases_group] | default([]) | node_servers(hostvars) }}"
+haproxy_failover_holds_reads: "{{ (application | described).hold_reads }}"
+haproxy_health_check_paths: "{{ (application | described).health.values() | select | unique }}"
 haproxy_pgbouncer_port: "{{ 6432 if application.pooling | default('', true) else 0 }}"
 haproxy_rabbitmq_servers: "{{ groups[brokers_group] | default([]) | node_servers(hostvars) }}"
 haproxy_valkey_servers: "{{ groups[caches_group] | default([]) | node_servers(hostvars) }}"

@@ -7,6 +7,7 @@ application:
   environment: {DJANGO_SETTINGS_MODULE: journal.settings}
   secrets: [SECRET_KEY]
   migrate: [python, -m, django, migrate, --noinput]
+  hold_reads: true
   health: {live: /health, ready: /health}
   pools:
     web: {kind: http, port: 8001, routes: [{path: /}], workers: 1, threads: 4}

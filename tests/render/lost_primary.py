@@ -1,0 +1,104 @@
+"""Runs a rendered load balancer with stand-ins for the application and Patroni, and loses the primary.
+
+    lost_primary.py DIRECTORY [--holds-reads | --for-good]
+
+Prints the responses' statuses as JSON. A request that reaches the application without a primary gets 500.
+"""
+
+import http.client
+import http.server
+import json
+import re
+import socket
+import ssl
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+DIRECTORY = Path(sys.argv[1])
+APPLICATION_PORT, PATRONI_PORT = 8101, 8008
+has_primary = threading.Event()
+
+
+class StandIn(http.server.BaseHTTPRequestHandler):
+    def respond(self) -> None:
+        self.send_response(200 if has_primary.is_set() or self.path == "/readyz" else 500)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    do_GET = do_POST = do_OPTIONS = respond
+
+
+def serve(port: int) -> None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(DIRECTORY / "pki/node.crt", DIRECTORY / "pki/node.key")
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", port), StandIn)
+    server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+
+
+def request(method: str, path: str = "/", **headers: str) -> int:
+    context = ssl.create_default_context(cafile=DIRECTORY / "pki/ca.crt")
+    context.check_hostname = False
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    connection = http.client.HTTPSConnection("127.0.0.1", timeout=60, context=context)
+    connection.request(method, path, headers=headers)
+    return connection.getresponse().status
+
+
+def wait_for(command: str, pattern: str) -> None:
+    """Polls the runtime API until its response matches."""
+    for _ in range(300):
+        with socket.socket(socket.AF_UNIX) as api:
+            if api.connect_ex("/run/haproxy/admin.sock") == 0:
+                api.sendall(f"{command}\n".encode())
+                if re.search(pattern, api.makefile().read()):
+                    return
+        time.sleep(0.1)  # poll interval
+    sys.exit(f"Timed out: {command}")
+
+
+def set_primary(state: str) -> None:
+    (has_primary.set if state == "UP" else has_primary.clear)()
+    wait_for("show stat", f"(?m)^postgres_primary,BACKEND,.*,{state},")
+
+
+def wait_until_held(count: int) -> None:
+    wait_for("show table held", f"conn_cur={count}\n")
+
+
+def observe(clients: ThreadPoolExecutor) -> dict[str, object]:
+    set_primary("UP")
+    results: dict[str, object] = {"before": request("POST")}
+    set_primary("DOWN")
+    if "--for-good" in sys.argv:
+        return results | {"after the time limit": [request("POST"), request("POST")]}
+    held = [clients.submit(request, "POST")]
+    wait_until_held(1)
+    results["health check"] = request("GET", "/readyz")
+    results["static file"] = request("GET", "/static/site.css")
+    results["prefers no wait"] = request("POST", Prefer="wait=0")
+    held.append(clients.submit(request, "GET"))
+    if "--holds-reads" not in sys.argv:
+        results["read"] = held.pop().result()
+        held.append(clients.submit(request, "POST"))
+    wait_until_held(2)
+    results["beyond the limit"] = request("POST")
+    set_primary("UP")
+    results["held"] = [response.result() for response in held]
+    return results
+
+
+for directory in ("/run/haproxy", "/var/lib/haproxy"):
+    Path(directory).mkdir(exist_ok=True)
+serve(APPLICATION_PORT)
+serve(PATRONI_PORT)
+command = ["haproxy", "-db", "-f", str(DIRECTORY / "haproxy.cfg"), "-f", str(DIRECTORY / "users.cfg")]
+with subprocess.Popen(command, stdout=sys.stderr) as haproxy, ThreadPoolExecutor() as pool:
+    try:
+        print(json.dumps(observe(pool)))
+    finally:
+        haproxy.terminate()

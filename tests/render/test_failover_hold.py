@@ -1,0 +1,58 @@
+"""Requests wait on the load balancer for the database's next primary, with the hosts' version of HAProxy."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+from test_haproxy import POOL, inputs, write
+
+NODE = [{"name": "node", "address": "127.0.0.1"}]  # the name in the certificate
+STATUSES = {
+    "before": 200,
+    "health check": 200,
+    "static file": 500,
+    "prefers no wait": 500,
+    "beyond the limit": 500,
+    "held": [200, 200],
+}
+
+pytestmark = pytest.mark.real_programs
+
+
+@pytest.fixture
+def lose_primary(checker, checked_directory: Path):
+    def run(*options: str, **variables: object) -> dict[str, object]:
+        case = "".join(["hold", *options])
+        variables = inputs(
+            {"web": {**POOL, "port": 8101}},
+            NODE,
+            NODE,
+            haproxy_public_addresses=["127.0.0.1"],
+            haproxy_internal_addresses=["127.0.0.1"],
+            haproxy_postgres_servers=NODE,
+            haproxy_rabbitmq_servers=[],
+            haproxy_health_check_paths=["/readyz"],
+            haproxy_file_urls=["/static/"],
+            haproxy_failover_hold_requests=2,
+            **variables,
+        )
+        write(checked_directory, case, variables)
+        shutil.copy(Path(__file__).with_name("lost_primary.py"), checked_directory / case)
+        result = checker("python3", f"/x/{case}/lost_primary.py", f"/x/{case}", *options)
+        assert result.returncode == 0, result.stderr[-3000:]
+        return json.loads(result.stdout)
+
+    return run
+
+
+def test_writes_wait(lose_primary) -> None:
+    assert lose_primary() == {**STATUSES, "read": 500}
+
+
+def test_reads_wait_on_request(lose_primary) -> None:
+    assert lose_primary("--holds-reads", haproxy_failover_holds_reads=True) == STATUSES
+
+
+def test_requests_pass_after_the_time_limit(lose_primary) -> None:
+    assert lose_primary("--for-good", haproxy_failover_hold_seconds=3)["after the time limit"] == [500, 500]
