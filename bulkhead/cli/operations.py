@@ -55,7 +55,7 @@ def dashboard(
     canary="Number of servers in the first batch.",
     batches="Cumulative batch sizes, such as 1,25%,100%.",
     max_failed="Number of hosts that may fail in total.",
-    bake="Seconds to watch each batch.",
+    bake="Seconds to watch each batch. Default: until there is a verdict.",
     on_failure="rollback: roll all hosts back. hold: stop and keep the current state.",
     json="Print events as JSON, one per line.",
     yes=YES,

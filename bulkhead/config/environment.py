@@ -183,8 +183,10 @@ class Environment(Lenient):
         "25%", description="Share of the application servers that a deploy drains at a time, at least one."
     )
     deploy_max_failed: Whole = Field(0, description="Hosts that may fail during a deploy before it stops.")
-    deploy_bake_seconds: Whole = Field(
-        30, description="Time that a deploy watches the switched servers after each batch."
+    deploy_bake_seconds: Whole | None = Field(
+        None,
+        description="Time that a deploy watches the switched servers after each batch. Default: until there "
+        "is a verdict, at most 30 s.",
     )
     deploy_on_failure: Literal["rollback", "hold"] = Field(
         "rollback", description="What a deploy does when too many hosts fail."

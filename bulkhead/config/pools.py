@@ -73,6 +73,11 @@ class HttpPool(_Pool):
         "Default: every request.",
         examples=["[{path: /}]"],
     )
+    smoke_paths: tuple[UrlPath, ...] = Field(
+        (),
+        description="Pages that a deploy requests from each switched server while the pool has no traffic. "
+        "Default: the path of the first route.",
+    )
     workers: Positive = Field(
         2,
         description="Gunicorn processes on each application server. Default: 2, and on hosts with over 4 GB "

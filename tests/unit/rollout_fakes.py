@@ -11,6 +11,7 @@ from typing import Any
 from cluster_fakes import server, statistics
 
 from bulkhead.cluster.haproxy import Statistics
+from bulkhead.cluster.traffic import Request
 from bulkhead.errors import Error, FailedError, HostError, RefusedError
 from bulkhead.operations.deploy.plan import AppNode, ServerPool, Target
 
@@ -66,6 +67,7 @@ class Played:
         self.drained: set[str] = set()
         self.fails: dict[tuple[str, str], str] = {}
         self.bad: set[tuple[str, str]] = set()  # host and release: it fails its health checks
+        self.flaky: set[tuple[str, str]] = set()  # host and release: every fourth request fails
         self.wrong: set[tuple[str, str]] = set()  # host and release: it fails the probes
         self.left: dict[str, list[int]] = {}  # the session counts that each host reports in turn
         self.asked: list[str] = []
@@ -172,6 +174,14 @@ class Played:
         if current != release:
             return [f"served by {current}"]
         return ["/ returned 500"] if (host, current) in self.wrong else []
+
+    verify_release = probe
+
+    def smoke_test(self, host: str, pool: ServerPool, count: int) -> list[Request]:
+        self._call("smoke_test", host)
+        is_flaky = (host, self.nodes[host].current) in self.flaky
+        statuses = [500 if is_flaky and number % 4 == 3 else 200 for number in range(count)]
+        return [Request(0.0, "", pool.name, host, status, 20.0, False) for status in statuses]
 
     def prune(self, hosts: Sequence[str], keep: int, spare: Sequence[str]) -> Mapping[str, str | Error]:
         results: dict[str, str | Error] = {}

@@ -36,6 +36,7 @@ Application = Callable[[Message, Receive, Send], Awaitable[None]]
 CONNECTION_HEADER = b"x-bulkhead-connection"
 STAYS_HEADER = b"x-bulkhead-stays-open"  # with the seconds that the request may wait
 CHECK_HEADER = b"x-bulkhead-check"
+PROBE_HEADER = b"x-bulkhead-probe"  # from a deploy (probes/pinned.py)
 
 QUEUE_TIMEOUT = (
     b"HTTP/1.1 503 Service Unavailable\r\nX-Bulkhead-Reason: queue_timeout\r\n"
@@ -97,6 +98,16 @@ def starts_stream(message: Message) -> bool:
     )
 
 
+def naming_release(send: Send) -> Send:
+    async def named(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            release = (b"x-bulkhead-release", os.environ["RELEASE_ID"].encode())
+            message = {**message, "headers": [*message.get("headers", ()), release]}
+        await send(message)
+
+    return named
+
+
 class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is installed only in releases
     """A connection from the request queue, with one request or websocket."""
 
@@ -132,6 +143,8 @@ class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is installed o
         scope["headers"] = [
             header for header in scope["headers"] if header[0] not in (CONNECTION_HEADER, STAYS_HEADER)
         ]
+        if PROBE_HEADER in headers:
+            send = naming_release(send)
         seconds = float(headers[STAYS_HEADER]) if STAYS_HEADER in headers else None
         if seconds is not None or scope["type"] == "websocket":
             self.worker.free_place(self)

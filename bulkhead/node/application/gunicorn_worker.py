@@ -29,6 +29,7 @@ from bulkhead.node.application.release_gate import (
 __all__ = ["ReleaseWorker", "replace_retired"]
 
 CONNECTION_HEADER = "X-BULKHEAD-CONNECTION"
+PROBE_VARIABLE = "HTTP_X_BULKHEAD_PROBE"  # from a deploy (probes/pinned.py)
 
 require_hooks(
     ThreadWorker, "set_accept_enabled", "accept", "notify", "handle", "handle_request", "_cap_keepalive"
@@ -43,6 +44,13 @@ def given_up(conn: Any) -> bool:
     except ValueError:  # its thread has just closed it
         return False
     return any(event & POLLHUP for _, event in poller.poll(0))
+
+
+def naming_release(start_response: Any) -> Any:
+    def start(status: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Any:
+        return start_response(status, [*headers, ("X-Bulkhead-Release", os.environ["RELEASE_ID"])], exc_info)
+
+    return start
 
 
 @dataclass
@@ -70,6 +78,8 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
 
     def call(self, environ: dict[str, Any], start_response: Any) -> Any:
         request = self.requests[environ["gunicorn.socket"]]
+        if environ.pop(PROBE_VARIABLE, None):
+            start_response = naming_release(start_response)
         try:
             body = self.application(environ, start_response)
         except Exception as error:

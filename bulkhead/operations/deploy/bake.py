@@ -1,22 +1,26 @@
-"""Watches a batch after its switch. Real traffic decides the verdict, or probes if there is too little."""
+"""Watches a batch after its switch. Real traffic decides the verdict, or a smoke test if there is none."""
 
 from __future__ import annotations
 
 import threading
 import time
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from itertools import chain
 
 from bulkhead.config.problem import listed
 from bulkhead.errors import FATAL, FailedError
 from bulkhead.operations.deploy.cluster import DeployCluster
 from bulkhead.operations.deploy.node import NodeFailure, StoppedError
-from bulkhead.operations.deploy.plan import Batch, serving
+from bulkhead.operations.deploy.plan import Batch, ServerPool, serving
 from bulkhead.operations.deploy.progress import Progress, names
 from bulkhead.operations.deploy.settings import Settings
-from bulkhead.operations.deploy.verdict import Verdict
-from bulkhead.operations.deploy.watch import TrafficWatch, count_retries, retries_between
+from bulkhead.operations.deploy.verdict import Verdict, judge
+from bulkhead.operations.deploy.watch import Retries, TrafficWatch, count_retries, retries_between
 
 POLL_SECONDS = 1.0
+SMOKE_TEST_SERVERS = 4  # of a batch; all run the same release
 
 
 class Bake:
@@ -39,7 +43,8 @@ class Bake:
         ]
         if not judged or not self._cluster.has_balancers:
             return []
-        progress.say(f"Watching {names(judged)} for {self._settings.bake_seconds} s")
+        up_to = "up to " if self._settings.bake_ends_early else ""
+        progress.say(f"Watching {names(judged)} for {up_to}{self._settings.bake_seconds} s")
         verdicts = self._verdicts(judged)
         for pool, verdict in verdicts.items():
             progress.say(f"  pool {pool}: {verdict.kind}: {verdict.summary}")
@@ -58,26 +63,61 @@ class Bake:
         return judged
 
     def _verdicts(self, judged: Sequence[str]) -> Mapping[str, Verdict]:
-        """Returns the verdicts when the bake time is over, or as soon as a pool regresses."""
-        deadline = time.monotonic() + self._settings.bake_seconds
-        first_switch = min(self._progress.switched.values())
-        retries_before = count_retries(self._cluster.balancers(), self._cluster.pools)
-        is_over = False
-        while True:
-            # Users do not notice retried requests, so counting them can wait until the end.
-            retries_after = count_retries(self._cluster.balancers(), self._cluster.pools) if is_over else {}
-            verdicts = self._watch.verdicts(
-                self._progress.switched,
-                judged,
-                first_switch,
-                self._settings.bounds,
-                retries_between(retries_before, retries_after),
+        """Returns the verdicts when the bake is over, or as soon as a pool regresses."""
+        settings, cluster, switched = self._settings, self._cluster, self._progress.switched
+        deadline = time.monotonic() + settings.bake_seconds
+        retries_before = count_retries(cluster.balancers(), cluster.pools)
+        idle = self._watch.idle_pools() if settings.bake_ends_early else []
+        smoke_tests = {
+            pool.name: self._smoke_test(judged, pool)
+            for pool in cluster.pools
+            if pool.name in idle and pool.paths
+        }
+
+        def current(retries_after: Retries) -> dict[str, Verdict]:
+            retries = retries_between(retries_before, retries_after)
+            real = self._watch.verdicts(switched, judged, min(switched.values()), settings.bounds, retries)
+            return {pool: _decisive(verdict, smoke_tests.get(pool)) for pool, verdict in real.items()}
+
+        def is_over(verdicts: Mapping[str, Verdict]) -> bool:
+            # Any error is a reason to keep watching.
+            is_clear = all(
+                not verdict.errors and (verdict.kind == "good" or pool in idle)
+                for pool, verdict in verdicts.items()
             )
-            if is_over or _worse(verdicts):
-                return verdicts
-            if self._stopping.wait(POLL_SECONDS):
+            return (settings.bake_ends_early and is_clear) or time.monotonic() > deadline
+
+        while not _worse(verdicts := current({})):
+            if self._stopping.is_set():
                 raise StoppedError
-            is_over = time.monotonic() > deadline
+            if is_over(verdicts):
+                # Users do not notice retried requests, so counting them can wait until the end.
+                verdicts = current(count_retries(cluster.balancers(), cluster.pools))
+                if _worse(verdicts) or is_over(verdicts):
+                    break
+            self._stopping.wait(POLL_SECONDS)
+        return verdicts
+
+    def _smoke_test(self, judged: Sequence[str], pool: ServerPool) -> Verdict:
+        """Judges requests of the deploy's own. A server that still runs the old release is the baseline."""
+        progress, bounds = self._progress, self._settings.bounds
+        others = serving(pool, self._cluster.balancers()) - {*progress.switched, *progress.failed}
+        tested = judged[:SMOKE_TEST_SERVERS]
+        hosts = [*tested, *sorted(others)[:1]]
+        try:
+            with ThreadPoolExecutor(len(hosts)) as threads:
+                results = list(
+                    threads.map(
+                        lambda host: self._cluster.smoke_test(host, pool, bounds.least_requests), hosts
+                    )
+                )
+        except FATAL:
+            raise
+        except FailedError as error:
+            return Verdict("inconclusive", error.message)
+        new, baseline = ([*chain(*part)] for part in (results[: len(tested)], results[len(tested) :]))
+        verdict = judge(new, baseline, bounds)
+        return replace(verdict, summary=f"smoke test: {verdict.summary}")
 
     def _probe(self, judged: Sequence[str], *, low_traffic: bool) -> None:
         """Checks that each host is still in its pools. With too little traffic, also probes it."""
@@ -102,3 +142,10 @@ class Bake:
 
 def _worse(verdicts: Mapping[str, Verdict]) -> dict[str, Verdict]:
     return {pool: verdict for pool, verdict in verdicts.items() if verdict.kind == "worse"}
+
+
+def _decisive(real: Verdict, smoke_test: Verdict | None) -> Verdict:
+    """Successful requests of a smoke test never hide the errors of users."""
+    if smoke_test is None or (smoke_test.kind != "worse" and (real.errors or real.kind == "worse")):
+        return real
+    return smoke_test

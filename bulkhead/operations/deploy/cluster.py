@@ -8,11 +8,14 @@ import shlex
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
+from itertools import cycle, islice
 from typing import Any, Protocol
 
 from bulkhead.cluster.connections import Connections, ssh_command
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Probe, Program
+from bulkhead.cluster.traffic import Request, unix_now
+from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.application import Application
 from bulkhead.config.background import services_of
 from bulkhead.config.inventory import Host, Inventory
@@ -37,6 +40,9 @@ MARGIN_SECONDS = 60  # what the program and systemd add to a deadline
 MARK_TIMEOUT_SECONDS = 30
 START_TIMEOUT_SECONDS = 60
 PROBE_TIMEOUT_SECONDS = 60
+VERIFY_SECONDS = 30
+SMOKE_TEST_SECONDS = 20  # no request starts after this time
+CRASHED = 425  # from a server's queue, for a request whose process died
 CHECK_SECONDS = 180  # more than the program's own limit
 # HAProxy keeps idle connections for reuse. One that has been idle this long is not a session.
 IDLE_MILLISECONDS = 2000
@@ -90,6 +96,10 @@ class DeployCluster(Protocol):
     ) -> str: ...
 
     def probe(self, host: str, release: str) -> list[str]: ...
+
+    def verify_release(self, host: str, release: str) -> list[str]: ...
+
+    def smoke_test(self, host: str, pool: ServerPool, count: int) -> list[Request]: ...
 
     def prune(self, hosts: Sequence[str], keep: int, spare: Sequence[str]) -> Mapping[str, str | Error]: ...
 
@@ -252,22 +262,53 @@ class RealDeployCluster(Remote):
     def probe(self, host: str, release: str) -> list[str]:
         """Sends requests from a load balancer to this server only, and returns the problems in its
         responses."""
-        requests = [(pool.port, path) for pool in self.pools for path in pool.paths]
-        server = self._inventory.host(host)
-        name = public_name(self._inventory, next(iter(self._inventory.public_addresses), host))
-        name = health.host_header(name)
+        return self._problems(
+            host, release, [(pool.port, path) for pool in self.pools for path in pool.paths]
+        )
+
+    def verify_release(self, host: str, release: str) -> list[str]:
+        """Like probe(), with the readiness check only. It retries, because a busy server may reject one."""
+        requests = [(pool.port, pool.paths[0]) for pool in self.pools if pool.paths]
+        return poll_until(
+            lambda: self._problems(host, release, requests),
+            lambda problems: not problems,
+            seconds=VERIFY_SECONDS,
+            poll_seconds=1,
+        )
+
+    def _problems(self, host: str, release: str, requests: Sequence[tuple[int, str]]) -> list[str]:
+        ready, name = self._application.health.ready, self._host_header(host)
+        rows = self._request(host, requests)
+        return [problem for row in rows if (problem := wrong_with(row, ready, release, name))]
+
+    def smoke_test(self, host: str, pool: ServerPool, count: int) -> list[Request]:
+        """Requests the pool's pages in turn from this server only. Sends fewer if they are slow."""
+        pages = pool.paths[1:] or pool.paths
+        requests = [(pool.port, page) for page in islice(cycle(pages), max(count, len(pages)))]
+        rows = self._request(host, requests, seconds=SMOKE_TEST_SECONDS)
+        return [
+            Request(unix_now(), "", pool.name, host, status or -1, milliseconds, status in (None, CRASHED))
+            for _port, _path, status, milliseconds, *_ in rows
+        ]
+
+    def _host_header(self, host: str) -> str:
+        address = next(iter(self._inventory.public_addresses), host)
+        return health.host_header(public_name(self._inventory, address))
+
+    def _request(self, host: str, requests: Sequence[tuple[int, str]], **options: float) -> list[list[Any]]:
+        """Returns the output of node/probes/pinned.py, from the first load balancer that responds."""
+        server, name = self._inventory.host(host), self._host_header(host)
         arguments = {"server": host, "address": server.node_address, "host": name, "asks": requests}
         problems: list[str] = []
         for lb in self._inventory.hosts("load_balancers"):
             try:
-                rows = Probe("pinned").json(
-                    self._connections, lb, json.dumps(arguments), seconds=PROBE_TIMEOUT_SECONDS
+                rows: list[list[Any]] = Probe("pinned").json(
+                    self._connections, lb, json.dumps(arguments | options), seconds=PROBE_TIMEOUT_SECONDS
                 )
             except HostError as error:
                 problems.append(error.message)
-                continue
-            ready = self._application.health.ready
-            return [problem for row in rows if (problem := wrong_with(row, ready, release, name))]
+            else:
+                return rows
         raise FailedError(f"No load balancer could send a probe to {host}: {'; '.join(problems)}")
 
     def prune(self, hosts: Sequence[str], keep: int, spare: Sequence[str]) -> Mapping[str, str | Error]:

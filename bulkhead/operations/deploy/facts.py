@@ -48,7 +48,7 @@ def pools_of(application: Application) -> tuple[ServerPool, ...]:
 
 def _paths(application: Application, pool: HttpPool) -> tuple[str, ...]:
     page = next((route.path for route in pool.routes if route.path), ANY_PAGE)
-    return tuple(dict.fromkeys((application.health.ready or ANY_PAGE, page)))
+    return tuple(dict.fromkeys((application.health.ready or ANY_PAGE, *(pool.smoke_paths or [page]))))
 
 
 def application_hosts(inventory: Inventory, application: Application) -> tuple[list[Host], list[Host]]:

@@ -6,6 +6,7 @@ import http.client
 import ssl
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from bulkhead.config.application import Application
@@ -20,6 +21,7 @@ DEADLINE_SECONDS = 60
 # The load balancer picks the server, amid users' requests, so reaching many servers takes longer.
 DEADLINE_SECONDS_PER_NODE = 2
 POLL_SECONDS = 0.25
+PROBES_AT_ONCE = 5  # sshd allows ten sessions on a connection
 NEXT_SECONDS = 0.05  # after a healthy response; short, because there may be hundreds of servers
 
 
@@ -34,9 +36,16 @@ class Page:
 
 
 def prove(
-    inventory: Inventory, application: Application, plan: DeployPlan, say: Callable[[str], None]
+    inventory: Inventory,
+    application: Application,
+    plan: DeployPlan,
+    say: Callable[[str], None],
+    probe: Callable[[str, str], list[str]] | None = None,
 ) -> None:
-    """Sends requests to each public address until every server has responded with the new release."""
+    """Sends requests to each public address until every server has responded with the new release.
+
+    If the application's headers do not name the server, `probe` verifies each one from a load balancer.
+    """
     public = _addresses(inventory, say)
     if not public:
         say("Skipped the external check: the inventory has no public address.")
@@ -44,6 +53,7 @@ def prove(
     context = client_context(inventory)
     servers = {name for name, node in plan.nodes.items() if node.has_pools and name not in plan.held}
     deadline = DEADLINE_SECONDS + DEADLINE_SECONDS_PER_NODE * len(servers)
+    is_anonymous = False
     for address in public:
         releases: dict[str, str] = {}
         last_result = "no response"
@@ -64,15 +74,24 @@ def prove(
             else:
                 last_result = page.problem or f"the last status was {page.status}"
                 if not page.problem and page.server not in plan.nodes:
-                    say(
-                        f"{address} returns {page.status}, but the release cannot be verified: the headers "
-                        "X-Served-By and X-Release do not name a server and its release."
-                    )
+                    is_anonymous = True
                     break
                 if not page.problem:
                     releases[page.server] = page.release
                     pause = NEXT_SECONDS
             time.sleep(pause)  # not cluster/waiting.py, whose pauses are all the same
+    if is_anonymous and probe:
+        _probe_all(sorted(servers), plan.target.id, probe)
+
+
+def _probe_all(servers: list[str], release: str, probe: Callable[[str, str], list[str]]) -> None:
+    with ThreadPoolExecutor(PROBES_AT_ONCE) as threads:
+        results = dict(zip(servers, threads.map(lambda host: probe(host, release), servers), strict=True))
+    if failures := [f"\n  {host}: {'; '.join(problems)}" for host, problems in results.items() if problems]:
+        raise FailedError(
+            f"Not every server responded with release {release}:{''.join(failures)}",
+            hint="All hosts are switched. Check them: bulkhead status",
+        )
 
 
 def _addresses(inventory: Inventory, say: Callable[[str], None]) -> list[str]:

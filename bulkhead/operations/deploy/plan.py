@@ -26,7 +26,7 @@ class ServerPool:
     port: int
     min_healthy: int
     drain_seconds: int
-    # Requests that a probe sends to a server: its readiness check, and a page that users request.
+    # Requests that a probe sends to a server: its readiness check, and pages that users request.
     paths: tuple[str, ...] = ()
 
     @property
@@ -292,6 +292,7 @@ def lines(
     on_failure: str,
     bake: int,
     migrations: Sequence[str] = (),
+    bake_ends_early: bool = False,
 ) -> list[str]:
     """Returns the plan as it is shown before anything changes."""
     target = plan.target
@@ -332,7 +333,8 @@ def lines(
         ]
     shown += [f"  SKIPPED {host}: unreachable ({reason})" for host, reason in plan.lost.items()]
     if plan.operation == DEPLOY:
-        shown.append(f"  bake: watch each batch for {bake} s" if bake else "  bake: none")
+        seconds = f"up to {bake}" if bake_ends_early else bake
+        shown.append(f"  bake: watch each batch for {seconds} s" if bake else "  bake: none")
         shown.append(f"  If {_too_many_fail(max_failed)}, {_ON_FAILURE[on_failure]}")
         rollback_targets: dict[str, list[str]] = {}
         for host, node in plan.nodes.items():

@@ -103,6 +103,7 @@ class Preparation:
             max_failed=self.settings.max_failed,
             on_failure=self.settings.on_failure,
             bake=self.settings.bake_seconds,
+            bake_ends_early=self.settings.bake_ends_early,
             migrations=migrations.added(
                 self.inventory,
                 connections,

@@ -140,7 +140,9 @@ def act(operation: Operation, prepared: Preparation, traffic: Traffic | None, vi
                 f"verify that every application server serves {plan.target.id}",
             )
             try:
-                outside.prove(inventory, prepared.application, plan, view.say)
+                outside.prove(
+                    inventory, prepared.application, plan, view.say, prepared.cluster.verify_release
+                )
             except FailedError as error:
                 raise FailedError(f"{error.message}{run.ends()}", hint=error.hint) from None
             prune.after(prepared.cluster, plan, settings.keep_releases, view.say)

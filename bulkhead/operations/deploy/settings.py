@@ -23,6 +23,8 @@ OPTIONS = {
 }
 COMMAND_LINE = "the command line"
 NUMBERS = ("canary", "max_failed", "bake")
+# Enough for a few hundred requests to an important pool.
+LONGEST_BAKE_SECONDS = 30
 
 
 @dataclass(frozen=True)
@@ -34,6 +36,7 @@ class Settings:
     on_failure: str
     keep_releases: int
     bounds: Bounds
+    bake_ends_early: bool = False  # as soon as there is enough evidence
 
 
 def settings_of(inventory: Inventory, options: Mapping[str, Any]) -> Settings:
@@ -51,11 +54,13 @@ def settings_of(inventory: Inventory, options: Mapping[str, Any]) -> Settings:
     values |= overrides
     if canary is not None:
         values["deploy_batches"] = f"{canary},{values['deploy_batches']}"
+    bake_seconds = values["deploy_bake_seconds"]
     return Settings(
         batches=values["deploy_batches"],
         at_once=values["deploy_at_once"],
         max_failed=values["deploy_max_failed"],
-        bake_seconds=values["deploy_bake_seconds"],
+        bake_seconds=LONGEST_BAKE_SECONDS if bake_seconds is None else bake_seconds,
+        bake_ends_early=bake_seconds is None,
         on_failure=values["deploy_on_failure"],
         keep_releases=values["deploy_keep_releases"],
         bounds=Bounds(

@@ -35,6 +35,7 @@ class Bounds:
 class Verdict:
     kind: Literal["good", "worse", "inconclusive"]
     summary: str
+    errors: int = 0  # of the switched servers
 
 
 def judge(
@@ -63,15 +64,16 @@ def judge(
         return Verdict(
             "inconclusive",
             f"a verdict needs {bounds.least_requests} requests; {summary}",
+            errors,
         )
     slow = _slower(new, rest, bounds.latency_factor)
     if slow:
         return Verdict("worse", slow)
     if errors > bounds.error_share * total:
         # Not clearly worse than the baseline, but too many errors for a good release.
-        return Verdict("inconclusive", summary)
+        return Verdict("inconclusive", summary, errors)
     compared = "" if rest else "; no baseline for latency"
-    return Verdict("good", f"{summary}{compared}")
+    return Verdict("good", f"{summary}{compared}", errors)
 
 
 def tail(errors: int, requests: int, share: float) -> float:

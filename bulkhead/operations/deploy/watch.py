@@ -18,6 +18,7 @@ from bulkhead.renamed import renamed
 READ_SECONDS = 1.0
 KEPT_REQUESTS = 500_000  # about 100 MB; above that the oldest are dropped
 RATE_SECONDS = 5.0
+IDLE_REQUESTS_PER_SECOND = 0.3
 LATEST = 20_000  # only this many requests are searched for recent ones
 
 # Failed requests that HAProxy retried on another server, by load balancer, pool and server. Users do not
@@ -68,6 +69,7 @@ class TrafficWatch:
         self._reading = threading.Lock()
         self._read_at = 0.0
         self._requests: list[Request] = []
+        self._started = time.monotonic()
 
     def poll(self) -> Sequence[Request]:
         """Returns all requests so far."""
@@ -88,6 +90,12 @@ class TrafficWatch:
         }
         requested = {request.pool for request in latest}
         return {pool: pool in requested for pool in self._http_pools if pool not in answered}
+
+    def idle_pools(self) -> list[str]:
+        """Returns the pools that have no traffic, or only as little as an uptime monitor sends."""
+        counts = Counter(request.pool for request in self.poll())
+        limit = IDLE_REQUESTS_PER_SECOND * (time.monotonic() - self._started)
+        return [pool for pool in self._pools if counts[pool] <= limit]
 
     def verdicts(
         self,

@@ -481,7 +481,7 @@ def test_bad_release_is_rolled_back_automatically(flaw: str, cluster: Cluster, l
         traffic = Traffic(cluster.inventory, connections)
         traffic.start()
         with load:
-            result = cluster.fab("deploy", bad, "--yes", "--canary", "1", "--bake", "20")
+            result = cluster.fab("deploy", bad, "--yes", "--canary", "1")
             print(result.stdout, result.stderr)
         failures = [request for request in _all(traffic) if request.failed]
     # A failing migration stops it before any host is switched; everything else is switched back.

@@ -183,7 +183,7 @@ def test_deploy_uploads_migrates_once_and_switches_one_host_at_a_time(
 
 def test_first_release_skips_the_bake(inventory: Inventory) -> None:
     assert "  bake: none" in run(inventory, Nodes(app1=None, app2=None))
-    assert "  bake: watch each batch for 30 s" in run(inventory, Nodes(app1=OLD, app2=None))
+    assert "  bake: watch each batch for up to 30 s" in run(inventory, Nodes(app1=OLD, app2=None))
     output = run(inventory, Nodes(app1=None, app2=None), options={"bake": 7})
     assert "  bake: watch each batch for 7 s" in output
 

@@ -41,12 +41,12 @@ class Public:
         return 200, headers
 
 
-def verify(hosts: list[str]) -> list[str]:
+def verify(hosts: list[str], probe: Any = None) -> list[str]:
     plan = make_plan(DEPLOY, TARGET, nodes(hosts), POOLS, balancers(hosts))
     output: list[str] = []
     # The inventory names no CA: the certificate is publicly trusted.
     inventory = make_inventory(application=APPLICATION)
-    outside.prove(inventory, inventory.checked_application(), plan, output.append)
+    outside.prove(inventory, inventory.checked_application(), plan, output.append, probe)
     return output
 
 
@@ -61,14 +61,12 @@ def test_check_reaches_every_server(count: int, monkeypatch: pytest.MonkeyPatch)
     assert public.requests >= count
 
 
-def test_check_is_skipped_if_the_application_overrides_the_headers(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_servers_are_probed_without_the_applications_headers(monkeypatch: pytest.MonkeyPatch) -> None:
     public = Public(names(3), monkeypatch)
     public.releases = dict.fromkeys(public.hosts, "v1.2.3")
-    output = verify(names(3))
-    assert output
-    assert all("the release cannot be verified" in line for line in output)
+    assert verify(names(3), lambda _host, _release: []) == []
+    with pytest.raises(FailedError, match=f"app2: served by {OLD}$"):
+        verify(names(3), lambda host, _release: [f"served by {OLD}"] * (host == "app2"))
 
 
 def test_server_on_the_old_release_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -542,6 +542,54 @@ def test_healthy_traffic_passes_without_probes() -> None:
     assert "probe app1" not in cluster.asked
 
 
+ADAPTIVE = replace(SETTINGS, bake_seconds=60, bake_ends_early=True)
+
+
+def ends_early(operation: Operation) -> bool:
+    started = unix_now()
+    operation.run()
+    return unix_now() - started < ADAPTIVE.bake_seconds
+
+
+def test_bake_ends_when_traffic_gives_a_verdict() -> None:
+    cluster = Played(hosts_of(1))
+    assert ends_early(Operation(cluster, settings=ADAPTIVE, requests=requests("app1", 60)))
+    assert_healthy(cluster, NEW)
+    assert "smoke_test app1" not in cluster.asked
+
+
+def test_smoke_test_replaces_missing_traffic() -> None:
+    cluster = Played(hosts_of(2))
+    operation = Operation(cluster, settings=ADAPTIVE)
+    assert ends_early(operation)
+    assert_healthy(cluster, NEW)
+    assert sum("pool web: good: smoke test" in line for line in operation.screen.lines) == 2
+
+
+def test_smoke_test_catches_a_release_that_fails_sometimes() -> None:
+    cluster = Played(hosts_of(3))
+    cluster.flaky = {("app1", NEW)}
+    with pytest.raises(RolledBackError, match="12 of 50 requests failed"):
+        Operation(cluster, settings=ADAPTIVE).run()
+    assert_healthy(cluster, OLD)
+
+
+def test_retried_errors_prevent_an_early_end() -> None:
+    cluster = Played(hosts_of(3))
+    cluster.crashing = {("app1", NEW)}
+    with pytest.raises(RolledBackError, match="retried on another server"):
+        Operation(cluster, settings=ADAPTIVE, requests=requests("app1", 200) + requests("app2", 200)).run()
+
+
+@pytest.mark.parametrize(
+    ("settings", "errors"), [(BAKED, 0), (replace(BAKED, bake_ends_early=True), 1)], ids=["explicit", "error"]
+)
+def test_bake_takes_its_full_time(settings: Settings, errors: int) -> None:
+    started = unix_now()
+    Operation(Played(hosts_of(1)), settings=settings, requests=requests("app1", 200, errors)).run()
+    assert unix_now() - started >= settings.bake_seconds
+
+
 # --- interruptions ------------------------------------------------------------------------------------------
 
 

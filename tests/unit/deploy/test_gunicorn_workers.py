@@ -66,6 +66,13 @@ def test_a_release_gets_requests_when_it_is_current(pool: Pool) -> None:
     assert {lower(pool.ask("/")[1])["x-release"] for _ in range(20)} == {"old"}
 
 
+def test_only_probes_get_the_release_header(pool: Pool) -> None:
+    pool.start("one")
+    pool.switch("one")
+    assert "x-bulkhead-release" not in lower(pool.ask("/")[1])
+    assert lower(pool.ask("/", headers={"X-Bulkhead-Probe": "1"})[1])["x-bulkhead-release"] == "one"
+
+
 def test_the_old_release_finishes_its_requests_and_loses_none(pool: Pool) -> None:
     pool.start("old")
     pool.switch("old")

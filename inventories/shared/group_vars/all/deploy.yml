@@ -7,8 +7,8 @@ deploy_batches: "1,25%,100%"
 deploy_at_once: 25%
 # Hosts that may fail during a deploy. Independent failures are rare, so each one is worth investigating.
 deploy_max_failed: 0
-# Enough for a few hundred requests to an important pool, and to detect a fast memory leak.
-deploy_bake_seconds: 30
+# Without a number, the watch of a batch ends as soon as it has a verdict.
+deploy_bake_seconds: null
 # After a rollback, all hosts run the same release.
 deploy_on_failure: rollback
 # How much worse the new release may be than the old one over the same period. Fewer than 50 requests are too small a
