@@ -124,6 +124,7 @@ CASES = {
     "tcp-pool": inputs({"web": POOL, "raw": TCP}, nodes("app", 2)),
     "ssh-pool": inputs({"web": POOL, "raw": TCP, "ssh": SSH}, nodes("app", 2)),
     "fifty-servers": inputs({"web": POOL, "api": API}, nodes("app", 50)),
+    "few-checks": inputs({"web": POOL, "ssh": SSH}, nodes("app", 2), haproxy_checks_per_second=1),
     "one-load-balancer": inputs({"web": POOL}, nodes("app", 2), [{"name": "lb1", "address": "198.18.0.11"}]),
     "every-option": inputs(
         {"web": POOL, "ssh": SSH},

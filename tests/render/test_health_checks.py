@@ -24,3 +24,13 @@ def test_a_check_has_the_public_name_and_https(
     )
     assert f"http-check send meth GET uri {request_} hdr X-Forwarded-Proto https" in rendered
     assert f"http-check expect status {good}\n" in rendered
+
+
+@pytest.mark.parametrize(
+    ("pool_count", "settings"),
+    [(2, "inter 2s fall 2"), (50, "inter 50s fastinter 2s downinter 2s observe layer4")],
+)
+def test_many_servers_are_checked_less_often(pool_count: int, settings: str) -> None:
+    pools = {f"pool{number}": POOL for number in range(pool_count)}
+    rendered = haproxy_render.render("haproxy.cfg.j2", inputs(pools, nodes("app", 200)))
+    assert rendered.count(f"default-server check {settings} ") == pool_count

@@ -122,6 +122,12 @@ argument_specs:
         type: int
         default: 10
         description: The same for applications without a health check path. Their checks request `/`.
+      haproxy_checks_per_second:
+        type: int
+        default: 200
+        description: >-
+          Limit for the checks of healthy servers in all pools. Above it their interval grows, and a failed connection
+          counts as a failed check.
       haproxy_slow_start_seconds:
         type: int
         default: 10

@@ -30,6 +30,8 @@ __haproxy_rules:
     otherwise: >-
       haproxy_memory_megabytes must be at least 64, not {{ haproxy_memory_megabytes }}. Use a host with more memory
       (node_memory_megabytes).
+  - holds: "{{ haproxy_checks_per_second > 0 }}"
+    otherwise: haproxy_checks_per_second must be at least 1, not {{ haproxy_checks_per_second }}.
   - holds: "{{ 0 <= haproxy_failover_hold_seconds <= 55 }}"
     otherwise: >-
       haproxy_failover_hold_seconds must be from 0 to 55, not {{ haproxy_failover_hold_seconds }}, because silent
