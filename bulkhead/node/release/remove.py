@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import pathlib
 import shutil
+import time
 from collections.abc import Collection
 
 from bulkhead.node.release import host, static, systemd
@@ -12,6 +13,7 @@ from bulkhead.node.release.host import Node
 
 POOL_UNIT = "# Managed by the role gunicorn."  # the header of the role's files; others are left alone
 WORKER_UNITS = ("# Managed by the role celery.", "# Managed by the role processes.")
+RUN_SECONDS = 10
 
 
 def prune(node: Node, keep: int, spare_too: Collection[str] = ()) -> None:
@@ -86,6 +88,7 @@ def forget_services(node: Node) -> bool:
     timers = [file.name for file in obsolete if file.suffix == ".timer"]
     if timers:
         systemd.systemctl("disable", "--now", *timers)
+        _wait_for_runs([timer.removesuffix(".timer") + ".service" for timer in timers])
     if instances:
         systemd.systemctl("stop", *instances)
     for pattern in instances:
@@ -98,3 +101,13 @@ def forget_services(node: Node) -> bool:
     systemd.systemctl("reset-failed", *(file.name.replace("@.", "@*.") for file in obsolete), check=False)
     print(f"removed {' '.join(file.name for file in obsolete)}", flush=True)
     return True
+
+
+def _wait_for_runs(services: Collection[str]) -> None:
+    """A run that has just started is about to fail for lack of its settings. A longer one continues."""
+    deadline = time.monotonic() + RUN_SECONDS
+    while time.monotonic() < deadline:
+        states = {unit["ActiveState"] for unit in systemd.shown(services, "ActiveState").values()}
+        if states <= {"inactive", "failed"}:
+            return
+        time.sleep(systemd.POLL_SECONDS)  # polling interval
