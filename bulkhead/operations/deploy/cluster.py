@@ -323,6 +323,8 @@ class RealDeployCluster(Remote):
 def wrong_with(row: Sequence[Any], ready: str | None, release: str, host: str = "") -> str:
     """Returns the problem in a probe's response to a request for `host`, or ""."""
     _port, path, status, _milliseconds, served_by, text, *more = row
+    title = re.search(r"<title>(.+?)</title>", text, re.DOTALL | re.IGNORECASE)
+    text = " ".join((title[1] if title else text).split())
     if not isinstance(status, int):
         return f"{path}: {text}"
     if path == (ready or health.ANY_PAGE):

@@ -933,6 +933,7 @@ def test_idle_keep_alive_connections_are_not_sessions(output: str, count: int) -
         ([8001, "/readyz", 503, 5, NEW, "no database"], "/readyz returned 503: no database"),
         ([8001, "/", 404, 5, NEW, ""], ""),
         ([8001, "/", 500, 5, NEW, "boom"], "/ returned 500: boom"),
+        ([8001, "/", 500, 5, NEW, "<html>\n<title>Server Error</title>\n"], "/ returned 500: Server Error"),
         ([8001, "/", 200, 5, OLD, ""], f"/ was served by release {OLD}"),
         ([8001, "/", 200, 5, "", ""], ""),
         ([8001, "/", None, 5, "", "timed out"], "/: timed out"),
