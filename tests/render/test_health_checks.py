@@ -28,7 +28,7 @@ def test_a_check_has_the_public_name_and_https(
 
 @pytest.mark.parametrize(
     ("pool_count", "settings"),
-    [(2, "inter 2s fall 2"), (50, "inter 50s fastinter 2s downinter 2s observe layer4")],
+    [(2, "inter 2s fall 2"), (50, "inter 50s fall 2 rise 1 observe layer4")],
 )
 def test_many_servers_are_checked_less_often(pool_count: int, settings: str) -> None:
     pools = {f"pool{number}": POOL for number in range(pool_count)}

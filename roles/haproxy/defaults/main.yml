@@ -50,7 +50,7 @@ haproxy_check_interval_seconds: 2
 haproxy_check_timeout_seconds: 2
 # The same for pools without a health check path, whose checks request `/`. That page can be slow on a healthy server.
 haproxy_page_check_timeout_seconds: 10
-# Each check is a TLS handshake, which takes about a millisecond of CPU time on each side.
+# Each check is a TLS handshake, which takes over a millisecond of CPU time.
 haproxy_checks_per_second: 200
 # Time for a new Gunicorn worker to fill its caches before it gets its full share of requests.
 haproxy_slow_start_seconds: 10

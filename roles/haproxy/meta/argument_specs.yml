@@ -126,8 +126,8 @@ argument_specs:
         type: int
         default: 200
         description: >-
-          Limit for the checks of healthy servers in all pools. Above it their interval grows, and a failed connection
-          counts as a failed check.
+          Limit for the health checks of all pools together. Above it their interval grows, up to 50 s, and a request's
+          failed connection counts as a failed check.
       haproxy_slow_start_seconds:
         type: int
         default: 10
