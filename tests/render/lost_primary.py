@@ -84,6 +84,7 @@ def observe(clients: ThreadPoolExecutor) -> dict[str, object]:
     held.append(clients.submit(request, "GET"))
     if "--holds-reads" not in sys.argv:
         results["read"] = held.pop().result()
+        results["fetch"] = request("POST", "/alice/shop.git/git-upload-pack")
         held.append(clients.submit(request, "POST"))
     wait_until_held(2)
     results["beyond the limit"] = request("POST")

@@ -47,7 +47,7 @@ def lose_primary(checker, checked_directory: Path):
 
 
 def test_writes_wait(lose_primary) -> None:
-    assert lose_primary() == {**STATUSES, "read": 500}
+    assert lose_primary() == {**STATUSES, "read": 500, "fetch": 500}
 
 
 def test_reads_wait_on_request(lose_primary) -> None:
