@@ -259,7 +259,7 @@ def test_deploy_interrupted_after_its_last_switch_is_verified_pruned_and_closed(
     nodes.calls.clear()
     verified: list[str] = []
     monkeypatch.setattr(
-        subject.outside, "prove", lambda _inventory, _application, plan, _say: verified.append(plan.target.id)
+        subject.outside, "prove", lambda _inventory, _application, plan, *_: verified.append(plan.target.id)
     )
     output = run(
         inventory, nodes, "rollback" if command == "rollback" else "deploy", resume=command == "resume"

@@ -65,7 +65,7 @@ def test_servers_are_probed_without_the_applications_headers(monkeypatch: pytest
     public = Public(names(3), monkeypatch)
     public.releases = dict.fromkeys(public.hosts, "v1.2.3")
     assert verify(names(3), lambda _host, _release: []) == []
-    with pytest.raises(FailedError, match=f"app2: served by {OLD}$"):
+    with pytest.raises(FailedError, match=f":\n  app2: served by {OLD}\n  All"):
         verify(names(3), lambda host, _release: [f"served by {OLD}"] * (host == "app2"))
 
 
