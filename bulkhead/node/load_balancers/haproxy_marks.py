@@ -14,7 +14,7 @@ import ssl
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from pathlib import Path
 from typing import Any
 
@@ -71,6 +71,12 @@ COLUMNS = [
     "srv_agent_port",
 ]
 DASHES = dict.fromkeys(["srv_addr", "srv_fqdn", "srvrecord", "srv_check_addr", "srv_agent_addr"], "-")
+NOT_CHECKED = {
+    "srv_time_since_last_change": "0",
+    "srv_check_status": "1",
+    "srv_check_result": "0",
+    "srv_check_health": "0",
+}
 
 # If the other load balancer is dead, a start waits this long.
 PEER_CONNECT_SECONDS = 1.0
@@ -116,12 +122,35 @@ def for_start(own: State, peer: State, ports: dict[str, str], start_down: Iterab
             **server,
             "srv_op_state": "0" if down or mark == "maint" else "2",
             "srv_admin_state": str(MARKS[mark]),
-            "srv_time_since_last_change": "0",
-            "srv_check_status": "1",
-            "srv_check_result": "0",
-            "srv_check_health": "0",
+            **NOT_CHECKED,
         }
     return for_reload(state, ports)
+
+
+def with_new_servers(state: State, configured: Collection[str]) -> State:
+    """Return the state with servers that join a pool, out of service until their checks pass.
+
+    HAProxy would use them at once, before they listen or have their role. It still does in a pool without
+    other servers, where waiting would fail requests.
+    """
+    members = {
+        server["be_name"]: server
+        for name, server in state.items()
+        if name in configured and mark_of(server) != "maint"
+    }
+    joining = {}
+    for name in configured:
+        pool, _, server_name = name.partition("/")
+        if name not in state and (member := members.get(pool)):
+            joining[name] = {
+                **member,
+                **NOT_CHECKED,
+                "srv_name": server_name,
+                "srv_op_state": "0",
+                "srv_admin_state": "0",
+                "srv_uweight": member["srv_iweight"],
+            }
+    return {**state, **joining}
 
 
 def for_reload(state: State, ports: dict[str, str]) -> State:
@@ -226,7 +255,8 @@ def reload() -> None:
     """Save the state and have the master start a new worker; return once it is serving."""
     with locked():
         try:
-            save(parse(ask(ADMIN_SOCKET, "show servers state")))
+            live = parse(ask(ADMIN_SOCKET, "show servers state"))
+            save(with_new_servers(live, configured_ports(CONFIGURATION.read_text())))
         except (LateError, NotRunningError) as error:
             print(f"{error}. It keeps the marks on disk.", file=sys.stderr)
         response = ask(MASTER_SOCKET, "reload", seconds=60)

@@ -55,6 +55,14 @@ def test_state_file_round_trips() -> None:
     assert marks.parse("1\n") == {}
 
 
+def test_server_that_joins_a_pool_starts_down() -> None:
+    joined = marks.with_new_servers(state(server("pool_web/app1", admin=8, weight="0")), PORTS)
+    assert set(joined) == {"pool_web/app1", "pool_web/app2"}  # a new pool serves at once
+    new = joined["pool_web/app2"]
+    assert (new["srv_name"], new["srv_op_state"], new["srv_uweight"]) == ("app2", "0", "1")
+    assert marks.mark_of(new) == "ready"
+
+
 def test_the_ports_come_from_the_configuration() -> None:
     assert marks.configured_ports(CONFIGURATION) == PORTS
     kept = marks.for_reload(state(server("pool_web/app1", port="7000"), server("pool_web/gone")), PORTS)
