@@ -131,12 +131,12 @@ def with_new_servers(state: State, configured: Collection[str]) -> State:
     """Return the state with servers that join a pool, out of service until their checks pass.
 
     HAProxy would use them at once, before they listen or have their role. It still does in a pool without
-    other servers, where waiting would fail requests.
+    other servers, where waiting would fail requests, and in one without checks.
     """
     members = {
         server["be_name"]: server
         for name, server in state.items()
-        if name in configured and mark_of(server) != "maint"
+        if name in configured and mark_of(server) != "maint" and server["srv_check_state"] != "0"
     }
     joining = {}
     for name in configured:

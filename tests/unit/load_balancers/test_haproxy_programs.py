@@ -56,7 +56,9 @@ def test_state_file_round_trips() -> None:
 
 
 def test_server_that_joins_a_pool_starts_down() -> None:
-    joined = marks.with_new_servers(state(server("pool_web/app1", admin=8, weight="0")), PORTS)
+    unchecked = server("pool_web/app1", admin=8, weight="0")
+    assert set(marks.with_new_servers(state(unchecked), PORTS)) == {"pool_web/app1"}
+    joined = marks.with_new_servers(state({**unchecked, "srv_check_state": "6"}), PORTS)
     assert set(joined) == {"pool_web/app1", "pool_web/app2"}  # a new pool serves at once
     new = joined["pool_web/app2"]
     assert (new["srv_name"], new["srv_op_state"], new["srv_uweight"]) == ("app2", "0", "1")
