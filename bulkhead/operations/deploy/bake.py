@@ -1,10 +1,10 @@
-"""Watches a batch after its switch. Real traffic decides the verdict, or a smoke test if there is none."""
+"""Watches a batch after its switch. Real traffic decides the verdict, or else a smoke test."""
 
 from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from itertools import chain
@@ -68,11 +68,7 @@ class Bake:
         deadline = time.monotonic() + settings.bake_seconds
         retries_before = count_retries(cluster.balancers(), cluster.pools)
         idle = self._watch.idle_pools() if settings.bake_ends_early else []
-        smoke_tests = {
-            pool.name: self._smoke_test(judged, pool)
-            for pool in cluster.pools
-            if pool.name in idle and pool.paths
-        }
+        smoke_tests = self._smoke_tests(judged, idle)
 
         def current(retries_after: Retries) -> dict[str, Verdict]:
             retries = retries_between(retries_before, retries_after)
@@ -96,7 +92,19 @@ class Bake:
                 if _worse(verdicts) or is_over(verdicts):
                     break
             self._stopping.wait(POLL_SECONDS)
+        if settings.bake_ends_early and not _worse(verdicts):
+            # One server of many can get too few requests although its pool is not idle.
+            undecided = {pool for pool, verdict in verdicts.items() if verdict.kind == "inconclusive"}
+            for pool, smoke_test in self._smoke_tests(judged, undecided - set(idle)).items():
+                verdicts[pool] = _decisive(verdicts[pool], smoke_test)
         return verdicts
+
+    def _smoke_tests(self, judged: Sequence[str], pools: Collection[str]) -> dict[str, Verdict]:
+        return {
+            pool.name: self._smoke_test(judged, pool)
+            for pool in self._cluster.pools
+            if pool.name in pools and pool.paths
+        }
 
     def _smoke_test(self, judged: Sequence[str], pool: ServerPool) -> Verdict:
         """Judges requests of the deploy's own. A server that still runs the old release is the baseline."""

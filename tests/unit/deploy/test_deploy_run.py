@@ -574,6 +574,15 @@ def test_smoke_test_catches_a_release_that_fails_sometimes() -> None:
     assert_healthy(cluster, OLD)
 
 
+def test_smoke_test_judges_a_canary_with_too_small_a_share_of_the_traffic() -> None:
+    cluster = Played(hosts_of(3))
+    cluster.flaky = {("app1", NEW)}
+    log = requests("app1", 2) + requests("app2", 200)
+    with pytest.raises(RolledBackError, match="12 of 50 requests failed"):
+        Operation(cluster, settings=replace(BAKED, bake_ends_early=True), requests=log).run()
+    assert f"switch app2 {NEW}" not in cluster.asked
+
+
 def test_retried_errors_prevent_an_early_end() -> None:
     cluster = Played(hosts_of(3))
     cluster.crashing = {("app1", NEW)}
