@@ -189,6 +189,7 @@ def change(node: host.Node, words: argparse.Namespace) -> None:
         case "restart":
             restart(node)
         case "prune":
-            prune(node, words.keep, words.spare)
+            # Deploys pass --spare. An operator prunes to free space, and needs it when this returns.
+            prune(node, words.keep, words.spare, wait=not words.spare)
         case "retire":
             retire(node, words.pools, words.dry_run)

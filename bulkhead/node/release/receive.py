@@ -53,7 +53,7 @@ def receive(node: Node, release: str, sha256: str, archive: str, head_sha256: st
         received = {"sha256": sha256, "received": time.time(), "packages": packages.identity(tree)}
         (tree / "received.json").write_text(json.dumps(received))
         subprocess.run(["sync", "--file-system", tree], check=True)
-        if record:
+        if (node.releases / release).exists():  # from another archive, or partly removed
             shutil.rmtree(node.releases / release)
         os.rename(tree, node.releases / release)
     finally:

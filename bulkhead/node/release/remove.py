@@ -5,8 +5,10 @@ from __future__ import annotations
 import contextlib
 import pathlib
 import shutil
+import subprocess
 import time
 from collections.abc import Collection
+from subprocess import DEVNULL
 
 from bulkhead.node.release import host, static, systemd
 from bulkhead.node.release.host import Node
@@ -14,9 +16,11 @@ from bulkhead.node.release.host import Node
 POOL_UNIT = "# Managed by the role gunicorn."  # the header of the role's files; others are left alone
 WORKER_UNITS = ("# Managed by the role celery.", "# Managed by the role processes.")
 RUN_SECONDS = 10
+TRASH = ".removed-"  # prefix of directories beside the releases
 
 
-def prune(node: Node, keep: int, spare_too: Collection[str] = ()) -> None:
+def prune(node: Node, keep: int, spare_too: Collection[str] = (), *, wait: bool = True) -> None:
+    """Without `wait`, the files are deleted in the background, which takes seconds for each release."""
     used = (
         {node.current, node.previous}
         | in_use(node)
@@ -29,8 +33,17 @@ def prune(node: Node, keep: int, spare_too: Collection[str] = ()) -> None:
     for release in spare[max(0, keep - len(used - {None})) :]:
         # Delete the record first, so that a partly removed release does not count as installed.
         (node.releases / release / "received.json").unlink()
-        shutil.rmtree(node.releases / release)
+        if wait:  # needs no free space
+            shutil.rmtree(node.releases / release)
+        else:
+            (node.releases / release).rename(node.releases / f"{TRASH}{release}-{time.time_ns()}")
         print(f"removed {release}", flush=True)
+    if trash := [str(path) for path in node.releases.glob(f"{TRASH}*")]:  # also from before a reboot
+        detach = [] if wait else ["setsid", "--fork", "nice", "-n", "19"]
+        # The caller's SSH session stays open while any process has its streams.
+        subprocess.run(
+            [*detach, "rm", "-rf", "--", *trash], stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL, check=False
+        )
     static.collect(node)
 
 

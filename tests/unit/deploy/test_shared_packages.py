@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from bulkhead.cluster.waiting import poll_until
 from bulkhead.node.build_release.archive import pack
 from bulkhead.node.build_release.working_copy import WorkingCopy
 from bulkhead.node.errors import Refusal
@@ -135,13 +136,26 @@ def test_head_gives_the_same_tree_as_the_full_archive(
     assert files_of(second) == files_of(tmp_path / "older" / SECOND)
 
 
-def test_prune_leaves_the_other_release_complete(builder: Builder, node: host.Node) -> None:
+@pytest.mark.parametrize("wait", [True, False])
+def test_prune_leaves_the_other_release_complete(builder: Builder, node: host.Node, wait: bool) -> None:
+    write(node.releases / f"{remove.TRASH}interrupted/file", "")
     install(node, builder.build(FIRST))
     second = install(node, builder.build(SECOND), head=True)
     before = files_of(second)
-    remove.prune(node, 1)
+    remove.prune(node, 1, wait=wait)
     assert node.installed() == [SECOND]
+    assert poll_until(
+        lambda: os.listdir(node.releases) == [SECOND], seconds=0 if wait else 60, poll_seconds=0.05
+    )
     assert files_of(second) == before
+
+
+def test_partly_removed_release_can_be_received_again(builder: Builder, node: host.Node) -> None:
+    tree = install(node, builder.build(FIRST))
+    before = files_of(tree)
+    (tree / "received.json").unlink()
+    (tree / MODULE).unlink()
+    assert files_of(install(node, builder.build(FIRST))) == before
 
 
 @pytest.mark.parametrize("step", ["edit", "delete", "chmod", "prune"])
