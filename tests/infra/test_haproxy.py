@@ -169,12 +169,13 @@ def test_exposure_score_is_below_four(host: testinfra.host.Host) -> None:
 def documented() -> dict[str, dict[str, str]]:
     """Return each event's fields and types, from the tables of docs/haproxy-log.md."""
     events: dict[str, dict[str, str]] = {}
-    event = ""
+    names: list[str] = []
     for line in SCHEMA.read_text().splitlines():
         if line.startswith("#"):
-            event = line.lstrip("# ")
+            names = re.findall(r"`(\w+)`", line)
         elif row := re.match(r"\| `(\w+)` \| (\w+) \|", line):
-            events.setdefault(event, {})[row[1]] = row[2]
+            for event in names:
+                events.setdefault(event, {})[row[1]] = row[2]
     return events
 
 
