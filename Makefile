@@ -8,10 +8,10 @@ LAB := scripts/with-environment lab
 # The cluster scenario runs first and alone, because its thirteen hosts need both cores. Then these.
 SCENARIOS := three_hosts
 # `make prove` runs these one at a time, because each needs the entire machine.
-SOLO_SCENARIOS := storage backups sequence hosts monitors tutorial three_hosts growth
+SOLO_SCENARIOS := storage backups sequence hosts monitors tutorial three_hosts growth rabbitmq
 # Then these in parallel: single roles, which the two clusters also verify, and the faults of single features.
 # keepalived has the shortest timeouts, so it runs late, when only short scenarios are left.
-LONG_SCENARIOS := postgres restore nfs_server gunicorn celery rabbitmq pgbouncer project cloud nfs_client \
+LONG_SCENARIOS := postgres restore nfs_server gunicorn celery pgbouncer project cloud nfs_client \
     repository_ssh processes valkey cloud_addresses database_import volume_backups staging acme firewall haproxy \
     etcd pki keepalived base
 
