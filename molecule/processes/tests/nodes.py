@@ -34,9 +34,12 @@ TICK = """
 import json, os, pathlib, time
 due = json.loads((pathlib.Path(os.environ["STATE_DIRECTORY"]) / "tick.json").read_text())["due"]
 print("tick", due, os.environ["RELEASE_ID"], flush=True)
-if pathlib.Path("/srv/example/slow").exists():
-    time.sleep(20)
-    print("the slow one has ended", flush=True)
+if os.path.exists("/srv/example/slow"):
+    print("slow run started", flush=True)
+    while os.path.exists("/srv/example/slow") and not os.path.exists("/var/lib/bulkhead/drained"):
+        time.sleep(0.2)  # outlasts a switch of any duration
+    time.sleep(20)  # the work that the drain waits for
+    print("slow run finished", flush=True)
 """
 
 

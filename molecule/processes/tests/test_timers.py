@@ -39,21 +39,26 @@ def test_run_uses_the_current_release(cluster: Cluster) -> None:
 
 
 def test_a_drain_waits_for_a_run_and_a_switch_does_not(cluster: Cluster) -> None:
+    def slow_hosts():
+        """Reads the command's output, because the unit is also active on a host that skips the run."""
+        logs = journal(cluster)
+        return [
+            host
+            for host in cluster.workers
+            if logs[host.name].count("slow run started") > logs[host.name].count("slow run finished")
+        ]
+
     for host in cluster.workers:
         cluster.node(host, "touch /srv/example/slow")
     try:
-        wait_until(
-            lambda: [host for host in cluster.workers if cluster.listing(host)["timers"]["tick"]["runs"]],
-            PATIENCE_SECONDS,
-            "a slow run has started",
-            poll_seconds=0.5,
-        )
-        (host,) = [host for host in cluster.workers if cluster.listing(host)["timers"]["tick"]["runs"]]
+        wait_until(slow_hosts, PATIENCE_SECONDS, "a slow run has started", poll_seconds=0.5)
+        (host,) = slow_hosts()
         cluster.program(host, f"switch {NEXT}")
-        before = journal(cluster)[host.name].count("the slow one has ended")
+        assert cluster.listing(host)["timers"]["tick"]["runs"]
+        assert slow_hosts() == [host]
         output = cluster.program(host, "drain --by test").stdout
         assert "example-timer-tick.service: finished after" in output
-        assert journal(cluster)[host.name].count("the slow one has ended") == before + 1
+        assert host not in slow_hosts()
     finally:
         for worker in cluster.workers:
             cluster.node(worker, "rm -f /srv/example/slow")
