@@ -50,6 +50,7 @@ ABSENT = re.compile(
     r"""bulkhead_(
         unit_failed | operation_(running|step|interrupted|end) | release_info\{release=""  # at times
         | cloud_address | load_balancer_certificate_days\{ | timer_ | \w+\{kind="beat"  # not in this lab
+        | acme_ | host_endpoint_up | load_balancer_drained  # with ACME, or without VIPs
     )""",
     re.VERBOSE,
 )
