@@ -107,6 +107,7 @@ def test_upgrade_fails_no_request(stored: Stored) -> None:
         bulkhead("secrets")
         bulkhead("check")
         bulkhead("converge")
+        bulkhead("lb.failback", "--yes", "--drain-deadline=5")
         bulkhead("deploy", "--yes")
     healthy_status()
 
