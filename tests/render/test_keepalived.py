@@ -85,15 +85,15 @@ def keepalived() -> Iterator[Check]:
     container = started.stdout.strip()
     prepare = (
         "ip link add eth0 type veth peer name eth1 && useradd --system keepalived_script && "
-        f"mkdir -p /run/keepalived/hold /run/keepalived/yield {PROGRAMS} && "
-        f"cat > {PROGRAMS}/haproxy-answers && "
-        f"chmod 0755 {PROGRAMS}/haproxy-answers"
+        f"mkdir -p /run/keepalived/hold /run/keepalived/yield {PROGRAMS}"
     )
     try:
-        result = podman(
-            "exec", "-i", container, "sh", "-c", prepare, text=(ROLE / "files/haproxy-answers").read_text()
-        )
+        result = podman("exec", container, "sh", "-c", prepare)
         assert result.returncode == 0, result.stderr
+        for program in (ROLE / "files").iterdir():
+            install = ["install", "/dev/stdin", f"{PROGRAMS}/{program.name}"]
+            result = podman("exec", "-i", container, *install, text=program.read_text())
+            assert result.returncode == 0, result.stderr
         check = "cat > /etc/keepalived/keepalived.conf && keepalived --config-test"
         yield lambda text: podman("exec", "-i", container, "sh", "-c", check, text=text)
     finally:

@@ -107,7 +107,8 @@ def test_upgrade_fails_no_request(stored: Stored) -> None:
         bulkhead("secrets")
         bulkhead("check")
         bulkhead("converge")
-        bulkhead("lb.failback", "--yes", "--drain-deadline=5")
+        assert all(address["owners"] == [address["wanted"]] for address in status()["addresses"])
+        bulkhead("lb.restart", "--yes", "--drain-deadline=5")
         bulkhead("deploy", "--yes")
     healthy_status()
 

@@ -219,6 +219,16 @@ def test_load_balancer_maintenance_loses_no_request(
     require_nothing_lost(load)
 
 
+def test_keepalived_reload_keeps_the_vrrp_process_and_its_priority(inventory: Inventory) -> None:
+    """The scenario `keepalived` has no real-time priority."""
+    host = inventory.hosts("load_balancers")[0]
+    show = "sudo sh -c 'read pid </run/vrrp.pid; chrt --pid $pid; prlimit --rttime --pid $pid'"
+    before = on_node(host.name, show)
+    assert f"scheduling priority: {host.literal('keepalived_realtime_priority')}\n" in before
+    on_node(host.name, "sudo systemctl reload keepalived")
+    stays(lambda: on_node(host.name, show) == before, LASTS_SECONDS, "the process is unchanged")
+
+
 @only_long
 def test_hand_over_expires_when_its_controller_dies(
     inventory: Inventory, fab: Any, loads: Callable[[], Load], balancers: list[str]

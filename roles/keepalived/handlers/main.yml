@@ -54,3 +54,10 @@
     name: keepalived.service
     state: reloaded
   when: not __keepalived_bare and not __keepalived_started and __keepalived_restart is not defined
+  notify: Set the priority of the VRRP process
+
+# keepalived runs this program only when an instance changes its state.
+- name: Set the priority of the VRRP process
+  ansible.builtin.command:
+    argv: ["{{ __keepalived_programs }}/vrrp-priority", "{{ keepalived_realtime_priority }}"]
+  changed_when: true

@@ -32,6 +32,9 @@
       - path: "{{ __keepalived_programs }}/haproxy-answers"
         source: haproxy-answers
         mode: "0755"
+      - path: "{{ __keepalived_programs }}/vrrp-priority"
+        source: vrrp-priority
+        mode: "0755"
       - >-
         {{ {'keepalived-state': [], 'lb-invariants': [], 'hand-over': "Lay the hand-over's idle rules",
             'address-guard': 'Restart the guard'} | node_programs }}
