@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import functools
 import os
 import re
 import socket
@@ -261,11 +262,23 @@ def _public_half(file: Path) -> bytes | None:
 def _private_keys(files: Iterable[Path]) -> Iterator[paramiko.PKey]:
     """The keys without a passphrase. The agent may have the others."""
     for file in files:
+        certificate = file.with_name(f"{file.name}-cert.pub")
         try:
-            key = paramiko.PKey.from_path(file)
+            contents = tuple(path.read_bytes() for path in (file, certificate) if path.exists())
+            with _loading:
+                key = _load_key(file, contents)
         except (OSError, ValueError, TypeError, paramiko.SSHException, paramiko.UnknownKeyType):
             continue
         yield key
+
+
+_loading = threading.Lock()
+
+
+@functools.lru_cache(maxsize=16)
+def _load_key(file: Path, _contents: tuple[bytes, ...]) -> paramiko.PKey:
+    """Loads a key once for all hosts, because validating an RSA key takes up to a second."""
+    return paramiko.PKey.from_path(file)
 
 
 def _check_key(key: paramiko.PKey) -> str:

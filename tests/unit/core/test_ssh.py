@@ -218,6 +218,17 @@ def test_login_that_times_out_is_not_reported_as_rejected(tmp_path, keys, monkey
         listening.close()
 
 
+def test_private_key_is_loaded_again_only_after_a_change(tmp_path):
+    file = tmp_path / "id_ecdsa"
+    paramiko.ECDSAKey.generate().write_private_key_file(file)
+    first, second = ssh._private_keys([file, tmp_path / "missing", file])
+    assert first is second
+
+    replacement = paramiko.ECDSAKey.generate()
+    replacement.write_private_key_file(file)
+    assert list(ssh._private_keys([file])) == [replacement]
+
+
 def test_known_hosts_is_read_as_openssh_does(tmp_path: Path, keys: tuple[Any, Any]) -> None:
     one, two = (f"{key.get_name()} {key.get_base64()}" for key in keys)
     hashed = paramiko.HostKeys.hash_host("web1.example.org")
