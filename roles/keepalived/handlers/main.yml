@@ -1,11 +1,11 @@
 ---
 # Reloading the rules preserves hand-overs in progress.
-- name: Lay the hand-over's idle rules
+- name: Reload the hand-over rules
   ansible.builtin.systemd_service:
     name: bulkhead-hand-over.service
     state: restarted
     daemon_reload: true
-  when: not __keepalived_unwritten and not (__keepalived_laid is defined and __keepalived_laid is changed)
+  when: not __keepalived_unwritten and not (__keepalived_rules is defined and __keepalived_rules is changed)
 
 # The restart is shorter than the lifetime of the addresses, so they stay.
 - name: Restart the guard

@@ -36,7 +36,7 @@
         source: vrrp-priority
         mode: "0755"
       - >-
-        {{ {'keepalived-state': [], 'lb-invariants': [], 'hand-over': "Lay the hand-over's idle rules",
+        {{ {'keepalived-state': [], 'lb-invariants': [], 'hand-over': 'Reload the hand-over rules',
             'address-guard': 'Restart the guard'} | node_programs }}
       # Both are read at each call, so they need no handler.
       - path: /etc/keepalived/floating-ip
@@ -55,20 +55,20 @@
       - path: /etc/keepalived/hand-over.json
         template: hand-over.json.j2
         mode: "0644"
-        notify: Lay the hand-over's idle rules
+        notify: Reload the hand-over rules
       - path: /etc/keepalived/hand-over.nft
         template: hand-over.nft.j2
         mode: "0644"
         validate: nft --check --file %s
-        notify: Lay the hand-over's idle rules
+        notify: Reload the hand-over rules
       - path: /etc/systemd/system/bulkhead-hand-over.service
         template: bulkhead-hand-over.service.j2
         mode: "0644"
-        notify: Lay the hand-over's idle rules
+        notify: Reload the hand-over rules
       - path: /etc/keepalived/address-guard.json
         template: address-guard.json.j2
         mode: "0644"
-        notify: [Restart the guard, Lay the hand-over's idle rules]
+        notify: [Restart the guard, Reload the hand-over rules]
       - path: /etc/systemd/system/bulkhead-address-guard.service
         template: bulkhead-address-guard.service.j2
         mode: "0644"

@@ -6,7 +6,7 @@
     enabled: true
     state: started
   when: not __keepalived_unwritten
-  register: __keepalived_laid
+  register: __keepalived_rules
 
 - name: Start the address guard
   bulkhead_service:
