@@ -31,6 +31,9 @@ HANDSHAKE_TIMEOUT_SECONDS = 10.0
 # sshd_config(5)). PROXY_START_SECONDS limits how long a dead route delays the others.
 PROXIES_AT_ONCE = 8
 PROXY_START_SECONDS = 3.0
+# How often the thread of an idle connection wakes up, to send a keepalive or to exit. With paramiko's 0.1 s,
+# a hundred idle connections keep the controller busy.
+IDLE_POLL_SECONDS = 1.0
 
 
 def connect(host: Host, *, timeout_seconds: float = CONNECT_TIMEOUT_SECONDS) -> Connection:
@@ -69,6 +72,7 @@ def connect(host: Host, *, timeout_seconds: float = CONNECT_TIMEOUT_SECONDS) -> 
             direct.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             connection.connect_kwargs["sock"] = direct
         connection.open()
+        connection.transport.sock.settimeout(IDLE_POLL_SECONDS)
     except UnknownKeyError as error:
         raise UntrustedHostError(
             host.name, f"{error} Nothing was sent to it.", hint=_check_key(error.key)
