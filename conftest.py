@@ -1,6 +1,9 @@
 """Shared pytest hooks: let tests stop programs with signals, and keep passwords out of test names."""
 
+import os
 import signal
+
+os.environ.pop("ANSIBLE_FORCE_COLOR", None)  # Molecule sets it, and tests read Ansible's output
 
 
 def pytest_configure() -> None:

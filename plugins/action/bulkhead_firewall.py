@@ -41,10 +41,11 @@ class ActionModule(ActionBase):
         check = recording.Check("output of", command, result_of(0, rules))
         recording.add(task_vars["ansible_play_name"], task_vars["inventory_hostname"], [check])
         saved = self._low_level_execute_command(command)
-        if saved["rc"] == 0 and saved["stdout"].splitlines() == rules.splitlines():
+        before = saved["stdout"].replace("\r\n", "\n")  # the command runs in a terminal
+        if saved["rc"] == 0 and before.splitlines() == rules.splitlines():
             return {**result, "changed": False}
         if self._task.diff:
-            result["diff"] = {"before": saved["stdout"], "after": rules, "after_header": SAVED}
+            result["diff"] = {"before": before, "after": rules, "after_header": SAVED}
         if not self._task.check_mode:
             self._replace(rules, task_vars)
         return {**result, "changed": True}

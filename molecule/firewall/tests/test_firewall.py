@@ -205,7 +205,9 @@ def test_converge_undoes_manual_changes(damage: str, is_on: bool) -> None:
 def test_dry_run_shows_the_change_and_makes_none() -> None:
     assert "changed=0 " in play("--limit", "app1", "--check")
     output = play("--limit", "app1", "--check", "--diff", firewall_open_ports=[9100])
-    assert any(line.startswith("+") and "dport 9100" in line for line in output.splitlines())
+    added = [line for line in output.splitlines() if line.startswith("+ ")]
+    assert added
+    assert all("dport 9100" in line for line in added)
     assert reachable(HOSTS["app1"]) == {*SSH, 8080}
 
 
