@@ -17,7 +17,7 @@
     - role: keepalived
       when: cluster_vips | length > 0
   tasks:
-    - name: Stop keepalived if the inventory has no virtual addresses
+    - name: Stop keepalived if the inventory has no VIPs
       ansible.builtin.include_role:
         name: keepalived
         tasks_from: retire.yml

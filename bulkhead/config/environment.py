@@ -145,12 +145,12 @@ class Environment(Lenient):
     public_names: tuple[HostName, ...] = Field((), description="DNS names of the public addresses.")
     floating_ip_script: Text | None = Field(
         None,
-        description="Your script that asks the provider to move a public virtual address to its owner.",
+        description="Your script that asks the provider to move a public VIP to its owner.",
         examples=["hooks/floating-ip"],
     )
     lb_drain_notice_seconds: Whole = Field(
         60,
-        description="Without virtual addresses: time that DNS or your provider's load balancer needs to stop "
+        description="Without VIPs: time that DNS or your provider's load balancer needs to stop "
         "using a host whose health URL fails.",
     )
     cloud: Cloud | None = Field(None, description="Instances and network that `cloud.apply` creates.")
@@ -245,16 +245,16 @@ class LoadBalancer(Lenient):
 
     node_networks: tuple[NodeNetwork, ...] = Field(
         (),
-        description="Networks of the load balancer. Required with virtual addresses.",
+        description="Networks of the load balancer. Required with VIPs.",
         examples=["[{interface: eth0, network: 192.0.2.0/24}]"],
     )
     public_address: SshAddress | None = Field(
-        None, description="Without virtual addresses: where users reach this host. Default: `ansible_host`."
+        None, description="Without VIPs: where users reach this host. Default: `ansible_host`."
     )
     accepts_public_traffic: bool = Field(
         True,
         strict=True,
-        description="Without virtual addresses: `false` if only this host's application uses its HAProxy.",
+        description="Without VIPs: `false` if only this host's application uses its HAProxy.",
     )
     haproxy_trusted_proxies: tuple[Network, ...] = Field(
         (), description="Networks of a CDN or another proxy, which may name the client in a header."
@@ -267,6 +267,6 @@ class LoadBalancer(Lenient):
     )
     cloud_private_addresses: dict[str, Address] = Field(
         default_factory=dict,
-        description="AWS: for each virtual address with an `elastic_ip`, by its name, the secondary private "
+        description="AWS: for each VIP with an `elastic_ip`, by its name, the secondary private "
         "address of this load balancer that it maps to.",
     )

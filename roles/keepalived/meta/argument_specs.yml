@@ -16,7 +16,7 @@ argument_specs:
         type: list
         elements: dict
         required: true
-        description: One instance per virtual address, from the filter C(keepalived_instances).
+        description: One instance per VIP, from the filter C(keepalived_instances).
         options:
           name:
             type: str
@@ -25,11 +25,11 @@ argument_specs:
           address:
             type: str
             required: true
-            description: The virtual address with its prefix length.
+            description: The VIP with its prefix length.
           interface:
             type: str
             required: true
-            description: Interface of this host for the virtual address.
+            description: Interface of this host for the VIP.
           vrrp_interface:
             type: str
             required: true
@@ -45,7 +45,7 @@ argument_specs:
           source:
             type: str
             required: true
-            description: This host's own address, of the same family as the virtual address.
+            description: This host's own address, of the same family as the VIP.
           peers:
             type: list
             elements: str
@@ -159,7 +159,7 @@ argument_specs:
           address:
             type: str
             required: true
-            description: The virtual address.
+            description: The VIP.
           elastic_ip:
             type: str
             default: ""

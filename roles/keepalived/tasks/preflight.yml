@@ -22,7 +22,7 @@
       keepalived_check_timeout_seconds ({{ keepalived_check_timeout_seconds }}) must be at most 0.8. Otherwise a slow
       check moves the addresses.
 
-# Without the virtual addresses, which move, and without the lifetimes, which count down.
+# Without the VIPs, which move, and without the lifetimes, which count down.
 - name: Let later converges check the host's own addresses
   bulkhead_check:
     output_of: >-

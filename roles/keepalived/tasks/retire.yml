@@ -1,5 +1,5 @@
 ---
-# For a load balancer that had virtual addresses. The packages stay.
+# For a load balancer that had VIPs. The packages stay.
 - name: Check whether keepalived is configured
   ansible.builtin.stat:
     path: /etc/keepalived/keepalived.conf
@@ -8,7 +8,7 @@
     get_attributes: false
   register: __keepalived_configuration
 
-- name: Remove the virtual addresses
+- name: Remove the VIPs
   when: __keepalived_configuration.stat.exists
   block:
     - name: List the units

@@ -16,7 +16,7 @@
     not ansible_check_mode and __pgbouncer_start is not changed and __pgbouncer_restart | default({}) is not changed
 
 # The role postgres applies a new certificate before this role has run. The directory exists while PgBouncer runs.
-- name: Let PgBouncer read the node's certificate again
+- name: Reload PgBouncer's certificate
   ansible.builtin.command:
     cmd: systemctl kill --signal=HUP pgbouncer.service
     removes: /run/pgbouncer

@@ -5,7 +5,7 @@ pki_directory: /etc/bulkhead/pki
 pki_group: bulkhead-pki
 
 # The names that clients use for any of the host's tiers. Those tiers set pki_alternative_names to this union, because
-# Ansible takes a variable from only one of a host's groups. Every load balancer can have any virtual address. Clients
+# Ansible takes a variable from only one of a host's groups. Every load balancer can have any VIP. Clients
 # reach databases, brokers and caches through the internal one.
 __pki_tier_names: >-
   {{ (cluster_vips | map(attribute='address') + own_public_addresses + public_names + internal_addresses) | unique

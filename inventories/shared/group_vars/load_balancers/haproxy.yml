@@ -4,7 +4,7 @@ haproxy_node_name: "{{ inventory_hostname }}"
 haproxy_node_address: "{{ node_address }}"
 haproxy_load_balancers: "{{ groups[load_balancers_group] | node_servers(hostvars) }}"
 # A provider may translate a host's public address, and its load balancer may use the private one. So a host without
-# virtual addresses listens on all of its own.
+# VIPs listens on all of its own.
 haproxy_public_addresses: >-
   {{ cluster_vips | addresses_of_kind('public') if cluster_vips
      else ['0.0.0.0', '::'] if own_public_addresses else ['127.0.0.1'] }}
