@@ -29,28 +29,28 @@ from moto.server import ThreadedMotoServer
 PORT = 5000
 ACCOUNT, REGION = "123456789012", "eu-central-1"
 STATE, PATHS = Path("/run/vpc/state.json"), Path("/run/vpc/paths")
-LOOK_SECONDS = 0.02
+POLL_SECONDS = 0.02
 TABLE = "ip lab_vpc"
 
 Places = dict[str, tuple[str, str]]  # address -> host and the address that it is translated to
 
 
 def build(settings: dict[str, Any]) -> dict[str, Any]:
-    """Makes the network, and returns the ids."""
+    """Creates the network, and returns its IDs."""
     ec2: Any = boto3.client("ec2", region_name=REGION, endpoint_url=f"http://{settings['address']}:{PORT}")
     vpc = ec2.create_vpc(CidrBlock=settings["network"])["Vpc"]["VpcId"]
     subnet = ec2.create_subnet(VpcId=vpc, CidrBlock=settings["network"])["Subnet"]["SubnetId"]
     interfaces = {}
     for name, host in settings["hosts"].items():
         addresses = [{"Primary": True, "PrivateIpAddress": host["address"]}]
-        addresses += [{"Primary": False, "PrivateIpAddress": each} for each in host["private"]]
-        made = ec2.create_network_interface(SubnetId=subnet, PrivateIpAddresses=addresses)
-        interfaces[name] = made["NetworkInterface"]["NetworkInterfaceId"]
+        addresses += [{"Primary": False, "PrivateIpAddress": private} for private in host["private"]]
+        created = ec2.create_network_interface(SubnetId=subnet, PrivateIpAddresses=addresses)
+        interfaces[name] = created["NetworkInterface"]["NetworkInterfaceId"]
     return {
         "interfaces": interfaces,
         "elastic": {
-            each: ec2.allocate_address(Domain="vpc", Address=each)["AllocationId"]
-            for each in settings["elastic"]
+            address: ec2.allocate_address(Domain="vpc", Address=address)["AllocationId"]
+            for address in settings["elastic"]
         },
         "route_table": ec2.create_route_table(VpcId=vpc)["RouteTable"]["RouteTableId"],
     }
@@ -60,16 +60,16 @@ def places(state: dict[str, Any]) -> Places:
     """Where moto's state sends each address."""
     backend = ec2_backends[ACCOUNT][REGION]
     hosts = {interface: name for name, interface in state["interfaces"].items()}
-    found: Places = {}
+    routes: Places = {}
     for address, allocation in state["elastic"].items():
         (elastic,) = backend.address_by_allocation([allocation])
         if elastic.eni:
-            found[address] = (hosts[elastic.eni.id], elastic.eni.private_ip_address)
+            routes[address] = (hosts[elastic.eni.id], elastic.eni.private_ip_address)
     for route in list(backend.get_route_table(state["route_table"]).routes.values()):
         if route.interface:
             address = route.destination_cidr_block.partition("/")[0]
-            found[address] = (hosts[route.interface.id], address)
-    return found
+            routes[address] = (hosts[route.interface.id], address)
+    return routes
 
 
 def send(now: Places, settings: dict[str, Any]) -> None:
@@ -110,10 +110,10 @@ def main(path: str) -> None:
         if now != before:
             send(now, settings)
             with PATHS.open("a") as log:
-                for address in now.keys() - {each for each in before if before[each] == now.get(each)}:
+                for address in now.keys() - {known for known in before if before[known] == now.get(known)}:
                     log.write(json.dumps([time.time(), address, now[address][0]]) + "\n")
             before = now
-        time.sleep(LOOK_SECONDS)  # poll interval
+        time.sleep(POLL_SECONDS)  # poll interval
 
 
 if __name__ == "__main__":

@@ -40,7 +40,7 @@ TITLES = {
     "Media": "`application.media`",
     "Volume": "A volume",
     "Environment": "Variables of the environment (group_vars/all)",
-    "VirtualAddress": "A virtual address",
+    "VirtualAddress": "A virtual IP",
     "Cloud": "`cloud`",
     "ExtraPort": "An entry of `cloud.extra_ports`",
     "HostGroup": "A group of hosts of `cloud`",

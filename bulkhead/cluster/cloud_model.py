@@ -59,7 +59,7 @@ class Site:
 
     zones: tuple[str, ...]
     endpoint: str  # DNS name of the cloud's load balancer
-    elastic: Mapping[str, tuple[str, str]]  # public virtual addresses: address and allocation
+    elastic: Mapping[str, tuple[str, str]]  # public virtual IPs: address and allocation
     route_tables: tuple[str, ...]
 
 

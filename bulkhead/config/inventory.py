@@ -86,7 +86,7 @@ class Inventory:
 
     @property
     def public(self) -> tuple[VirtualAddress, ...]:
-        """Where users' requests arrive: the public virtual addresses, a provider's load balancer, or else the
+        """Where users' requests arrive: the public virtual IPs, a provider's load balancer, or else the
         load balancers' own addresses."""
         endpoint = self.variables.get("public_endpoint")
         external = [VirtualAddress("public", str(endpoint), "public", CLOUD)] if endpoint else []
@@ -97,7 +97,7 @@ class Inventory:
 
     @property
     def serves_own_addresses(self) -> bool:
-        """Whether there are load balancers, but no virtual addresses, and so no keepalived."""
+        """Whether there are load balancers, but no virtual IPs, and so no keepalived."""
         return not self.virtual_addresses and bool(self.hosts("load_balancers"))
 
     @property
@@ -171,7 +171,7 @@ class Inventory:
 
 
 def moved_by_cloud(entry: Mapping[str, Any]) -> bool:
-    """Whether load balancers in a cloud move this virtual address by its API. Public ones without an
+    """Whether load balancers in a cloud move this virtual IP by its API. Public ones without an
     `elastic_ip` belong to the cloud's own load balancer."""
     return bool(entry.get("elastic_ip") or entry.get("route_tables") or entry["kind"] == "internal")
 

@@ -15,7 +15,7 @@ from bulkhead.config.tiers import TIERS
 NAMES = {group: TIERS[group].prefix for group in GROUPS}
 ZONE_PREFIX = 18  # four networks in a /16
 GROUP_SIZE = 1024  # addresses of a group in each zone
-FIRST = 10  # AWS keeps the first four addresses of a network, and the virtual address comes before the hosts
+FIRST = 10  # AWS keeps the first four addresses of a network, and the virtual IP comes before the hosts
 
 EVERYONE, OPERATORS = "everyone", "operators"  # sources that are not groups
 
@@ -70,14 +70,14 @@ def _start(cloud: Cloud, group: str, zone: int) -> ipaddress.IPv4Address:
 
 
 def public_names(cloud: Cloud) -> tuple[str, ...]:
-    """Names of the public virtual addresses: one for each load balancer, or none behind the cloud's own."""
+    """Names of the public virtual IPs: one for each load balancer, or none behind the cloud's own."""
     if cloud.addresses == "nlb":
         return ()
     return tuple(f"public{number + 1}" for number in range(cloud.groups["load_balancers"].count))
 
 
 def translated(cloud: Cloud, machine: Machine) -> dict[str, str]:
-    """The private address for each public virtual address that the load balancer may have."""
+    """The private address for each public virtual IP that the load balancer may have."""
     own = ipaddress.IPv4Address(machine.address)
     return {
         name: str(own + 64 * (number + 1))
@@ -86,7 +86,7 @@ def translated(cloud: Cloud, machine: Machine) -> dict[str, str]:
 
 
 def internal_address(cloud: Cloud, zones: int) -> str:
-    """The internal virtual address. An address in a zone's network cannot leave that zone, so with several
+    """The internal virtual IP. An address in a zone's network cannot leave that zone, so with several
     zones it is outside the network, and is reached through a route."""
     if zones == 1:
         return str(_start(cloud, "load_balancers", 0) + FIRST - 1)

@@ -128,7 +128,7 @@ def node_servers(hosts: Iterable[str], hostvars: Mapping[str, Mapping[str, Any]]
 
 
 def addresses_of_kind(virtual_addresses: Iterable[Mapping[str, Any]], kind: str) -> list[str]:
-    """The virtual addresses of one kind, `public` or `internal`, as text."""
+    """The virtual IPs of one kind, `public` or `internal`, as text."""
     return [vip["address"] for vip in virtual_addresses if vip["kind"] == kind]
 
 

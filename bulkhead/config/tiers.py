@@ -92,7 +92,7 @@ NODE_METRICS = Endpoint("node", 9100, exporter="prometheus-node-exporter")  # on
 PROMETHEUS = Endpoint("prometheus", 9090)
 ALERTMANAGER = Endpoint("alertmanager", 9093)
 
-VIP_UNITS = ("keepalived.service", "bulkhead-address-guard.service")  # only with virtual addresses
+VIP_UNITS = ("keepalived.service", "bulkhead-address-guard.service")  # only with virtual IPs
 
 # Values of Port.variable that stand for several ports.
 POOLS, POSTGRES_ROLES = "pools", "haproxy_postgres_roles"

@@ -1,4 +1,4 @@
-"""The owners of the virtual addresses, as address-guard reports them to cloud-addresses on the same host."""
+"""The owners of the virtual IPs, as address-guard reports them to cloud-addresses on the same host."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Addresses of hosts and virtual addresses: each is unique and in a network of its host."""
+"""Addresses of hosts and virtual IPs: each is unique and in a network of its host."""
 
 import ipaddress
 from collections.abc import Iterator, Mapping
@@ -54,7 +54,7 @@ def _virtual(cluster: Cluster) -> Iterator[Problem]:
         if name in names:
             yield Problem(
                 cluster.where(f"{path}.name", name),
-                f"two virtual addresses have the name {name}",
+                f"two virtual IPs have the name {name}",
                 name,
                 "Rename one.",
             )
@@ -64,15 +64,15 @@ def _virtual(cluster: Cluster) -> Iterator[Problem]:
                 cluster.where(f"{path}.address", entry["address"]),
                 f"{seen[address]} and {name} have the same address, {address}",
                 address,
-                "Give each virtual address its own IP address.",
+                "Give each virtual IP its own address.",
             )
         seen.setdefault(address, name)
         if address in host_at:
             yield Problem(
                 cluster.where(f"{path}.address", entry["address"]),
-                f"the virtual address {address} ({name}) is also the address of host {host_at[address]}",
+                f"the virtual IP {address} ({name}) is also the address of host {host_at[address]}",
                 address,
-                "Use an address that no host has: virtual addresses move between the load balancers.",
+                "Use an address that no host has: virtual IPs move between the load balancers.",
             )
         if owner not in balancers:
             yield Problem(
@@ -85,7 +85,7 @@ def _virtual(cluster: Cluster) -> Iterator[Problem]:
         if outside:
             yield Problem(
                 cluster.where(f"{path}.address", entry["address"]),
-                f"the virtual address {address} ({name}) is outside the networks of {listed(outside)}",
+                f"the virtual IP {address} ({name}) is outside the networks of {listed(outside)}",
                 address,
                 f"Use an address in node_networks ({_networks(cluster, outside[0])}), or add its network.",
             )
@@ -95,7 +95,7 @@ def _virtual(cluster: Cluster) -> Iterator[Problem]:
         if is_required and kind not in [entry["kind"] for entry in entries]:
             yield Problem(
                 cluster.where("virtual_addresses", addresses),
-                f"there is no virtual address of kind {kind}",
+                f"there is no virtual IP of kind {kind}",
                 kind,
                 f"Add one with `kind: {kind}`.",
             )
@@ -111,7 +111,7 @@ def _networks_set(cluster: Cluster) -> Iterator[Problem]:
     if addresses and lacking:
         yield Problem(
             f"hosts.{lacking[0]}.node_networks",
-            f"virtual addresses need node_networks, which is missing on {listed(lacking)}",
+            f"virtual IPs need node_networks, which is missing on {listed(lacking)}",
             "node_networks",
             "Set it, for example to [{interface: eth0, network: 192.0.2.0/24}].",
         )
@@ -125,7 +125,7 @@ def _networks_set(cluster: Cluster) -> Iterator[Problem]:
 
 
 def _public_name(cluster: Cluster) -> Iterator[Problem]:
-    """Without a public virtual address, the application needs a name."""
+    """Without a public virtual IP, the application needs a name."""
     if _cloud_balances(cluster) and not cluster.variable("public_names"):
         yield Problem(
             cluster.where("public_names", None),

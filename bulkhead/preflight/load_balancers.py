@@ -20,9 +20,7 @@ def check(cluster: Cluster) -> list[Problem]:
     if not vips:
         problems += _listen_ports(cluster)
     if (script := cluster.variable("floating_ip_script")) and (not vips or cluster.variable("cloud")):
-        message = (
-            "`cloud` moves the addresses already" if vips else "there is no virtual address for it to move"
-        )
+        message = "`cloud` moves the addresses already" if vips else "there is no virtual IP for it to move"
         hint = "Remove it." if vips else "Add the floating IP to virtual_addresses (docs/floating-ips.md)."
         problems.append(Problem(cluster.where("floating_ip_script", script), message, str(script), hint))
     return problems
@@ -35,7 +33,7 @@ def _public_hosts(cluster: Cluster, *, has_vips: bool) -> Iterator[Problem]:
         return
     where = f"hosts.{private[0]}.accepts_public_traffic"
     if has_vips:
-        message = f"cannot be false on {listed(private)}: every load balancer can get a virtual address"
+        message = f"cannot be false on {listed(private)}: every load balancer can get a virtual IP"
         yield Problem(where, message, "false", "Remove it.")
     elif len(private) == len(balancers):
         message = "no load balancer accepts public traffic"
@@ -53,9 +51,9 @@ def _local_haproxy(cluster: Cluster, *, has_vips: bool) -> Iterator[Problem]:
     private = "" if has_vips else " With `accepts_public_traffic: false`, a host serves no users."
     yield Problem(
         f"group {group}",
-        f"without a virtual address of kind internal, the application needs an HAProxy on {listed(lacking)}",
+        f"without a virtual IP of kind internal, the application needs an HAProxy on {listed(lacking)}",
         "internal",
-        f"Add {listed(lacking)} to {group}.{private} Or add a virtual address with `kind: internal`.",
+        f"Add {listed(lacking)} to {group}.{private} Or add a virtual IP with `kind: internal`.",
     )
 
 

@@ -51,5 +51,5 @@ def _ipv6(cluster: Cluster) -> Iterator[Problem]:
             cluster.where(f"hosts.{host}.node_address", cluster.hosts[host]["node_address"]),
             f"must be an IPv4 address, not {address} (on {listed(ipv6)})",
             address,
-            "Set the host's IPv4 address. ansible_host and virtual addresses may be IPv6.",
+            "Set the host's IPv4 address. ansible_host and virtual IPs may be IPv6.",
         )

@@ -1,4 +1,4 @@
-"""Requests through a virtual address, as a client sends them, with the certificate checked."""
+"""Requests through a virtual IP, as a client sends them, with the certificate checked."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Answer:
 
 
 def ask(inventory: Inventory, address: VirtualAddress) -> Answer:
-    """Requests the readiness path through a virtual address, or `/` if the application has none."""
+    """Requests the readiness path through a virtual IP, or `/` if the application has none."""
     name = public_name(inventory, address.address)
     path, stated = ready_path(inventory), has_ready_path(inventory)
     host = health.host_header(name)

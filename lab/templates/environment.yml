@@ -1,5 +1,5 @@
 ---
-# For a lab without virtual addresses: `lab.up --hosts`, or the hosts of a project's inventories/lab.
+# For a lab without virtual IPs: `lab.up --hosts`, or the hosts of a project's inventories/lab.
 environment_name: lab
 
 # The lab has few requests, and no upstream load balancer that must notice a drain.

@@ -16,7 +16,7 @@ Networks = Sequence[Mapping[str, Any]]
 FIRST_PRIORITY = 250
 LARGEST_STEP = 20
 LAST_ROUTER_ID = 255
-# The host variable with a load balancer's own address, for virtual addresses of the same family.
+# The host variable with a load balancer's own address, for virtual IPs of the same family.
 OWN_ADDRESS = {4: "node_address", 6: "node_address_ipv6"}
 
 
@@ -52,7 +52,7 @@ def own_address(host: str, family: int, name: str, hostvars: Mapping[str, Mappin
     address = hostvars[host].get(variable)
     if not address:
         raise ValueError(
-            f"the virtual address {name} needs an IPv{family} address of load balancer {host}. "
+            f"the virtual IP {name} needs an IPv{family} address of load balancer {host}. "
             f"Set {variable} of each load balancer"
         )
     return str(address)
@@ -86,7 +86,7 @@ def keepalived_instances(
     node_networks: Networks,
     in_cloud: bool = False,
 ) -> list[dict[str, Any]]:
-    """The VRRP instances of this host, one for each virtual address."""
+    """The VRRP instances of this host, one for each virtual IP."""
     instances = []
     ids = router_ids(vip["address"] for vip in virtual_addresses)
     for entry, router_id in zip(virtual_addresses, ids, strict=True):
@@ -128,7 +128,7 @@ def keepalived_used_router_ids(
 
 
 def keepalived_bare_interfaces(instances: Sequence[Mapping[str, Any]], output: Sequence[str]) -> list[str]:
-    """Interfaces that have only virtual addresses. When the last address goes, the kernel removes the routes
+    """Interfaces that have only virtual IPs. When the last address goes, the kernel removes the routes
     of such an interface. `output` has the lines of `ip -4 -oneline address show`."""
     carrying = {
         instance["interface"]

@@ -68,7 +68,7 @@ class Response:
 
 
 class Outside:
-    """A client of the cluster: HTTPS through a virtual address, with the certificate checked."""
+    """A client of the cluster: HTTPS through a virtual IP, with the certificate checked."""
 
     def __init__(self, address: str, port: int, name: str, context: ssl.SSLContext) -> None:
         self._address = address
@@ -79,7 +79,7 @@ class Outside:
     def get(
         self, path: str, *, address: str | None = None, headers: dict[str, str] | None = None
     ) -> Response:
-        """Requests a path. `address` selects a virtual address; the default is the first public one."""
+        """Requests a path. `address` selects a virtual IP; the default is the first public one."""
         return self.ask("GET", path, address=address, headers=headers)
 
     def ask(

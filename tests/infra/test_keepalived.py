@@ -1,4 +1,4 @@
-"""The owner of each virtual address, and whether every load balancer could own it. Runs on live hosts too."""
+"""The owner of each virtual IP, and whether every load balancer could own it. Runs on live hosts too."""
 
 from __future__ import annotations
 

@@ -173,7 +173,7 @@ class Machine:
         }
 
     def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
-        """Load balancers receive packets for virtual addresses, which AWS otherwise drops."""
+        """Load balancers receive packets for virtual IPs, which AWS otherwise drops."""
         wait_until_running(account, part.name)
         account.api.settled(
             "ec2", "modify_instance_attribute", InstanceId=found.id, SourceDestCheck={"Value": False}

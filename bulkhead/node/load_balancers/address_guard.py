@@ -448,7 +448,7 @@ def main(arguments: list[str]) -> int:
 
 
 def interfaces(addresses: dict[str, dict[str, str]], kernel: Kernel) -> dict[str, int]:
-    """The interface index of each virtual address on this host, by name."""
+    """The interface index of each virtual IP on this host, by name."""
     indexes = {name: index for index, name in socket.if_nameindex()}
     present = kernel.present()
     return {

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 @dataclass(frozen=True)
 class CloudAddress:
-    """A virtual address, and the cloud's IDs of the resources that route to it."""
+    """A virtual IP, and the cloud's IDs of the resources that route to it."""
 
     name: str
     address: str

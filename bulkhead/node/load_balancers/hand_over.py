@@ -187,7 +187,7 @@ def selector(rule: Rule) -> list[str]:
 
 
 def network_files() -> dict[str, str]:
-    """The interfaces of virtual addresses that networkd manages, and the name of each one's configuration."""
+    """The interfaces of virtual IPs that networkd manages, and the name of each one's configuration."""
     files = {}
     for interface in sorted({vip["interface"] for vip in json.loads(MEMBERS.read_text())["addresses"]}):
         # It fails where networkd does not run.
@@ -221,7 +221,7 @@ def missing() -> list[str]:
     if not nft("list", "table", *TABLE, check=False):
         problems.append("the nftables rules are missing")
     problems += [
-        f"networkd would remove virtual addresses from {interface} ({keep_file(name)} is missing)"
+        f"networkd would remove virtual IPs from {interface} ({keep_file(name)} is missing)"
         for interface, name in network_files().items()
         if not keep_file(name).exists()
     ]
@@ -457,7 +457,7 @@ def some_seconds(text: str) -> int:
 
 def a_name(text: str) -> str:
     if not NAME.fullmatch(text):
-        raise Refusal(f"{text!r} is not the name of a virtual address")
+        raise Refusal(f"{text!r} is not the name of a virtual IP")
     return text
 
 

@@ -1,4 +1,4 @@
-"""Checks the virtual addresses from this load balancer: lb-invariants FILE
+"""Checks the virtual IPs from this load balancer: lb-invariants FILE
 
 Writes FILE in Prometheus's text format, and changes nothing else. `bulkhead lb.invariants` checks the
 whole cluster; this is what one host can check by itself, every minute.

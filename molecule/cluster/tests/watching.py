@@ -1,4 +1,4 @@
-"""Watches the owner and the outages of each virtual address from outside the hosts."""
+"""Watches the owner and the outages of each virtual IP from outside the hosts."""
 
 import contextlib
 import ctypes

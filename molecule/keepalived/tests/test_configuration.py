@@ -72,7 +72,7 @@ def test_invalid_configuration_is_refused_and_the_live_one_stays(
 
 
 def test_an_interface_without_an_address_of_its_own_is_refused(given: Path) -> None:
-    """With its last virtual address, it would lose its routes."""
+    """With its last virtual IP, it would lose its routes."""
     gather("vrrp2")  # or its own address would return as a secondary of the VIP, and be deleted with that
     before, own = fingerprint(), "198.18.113.11/24"
     on("vrrp1", f"ip address delete {own} dev eth1")
@@ -80,7 +80,7 @@ def test_an_interface_without_an_address_of_its_own_is_refused(given: Path) -> N
         output = converge(given, "--limit=vrrp1", keepalived_check_timeout_seconds=0.45)
     finally:
         on("vrrp1", f"ip address add {own} dev eth1")
-    assert "vrrp1: eth1 has only virtual addresses" in " ".join(output.split()), output
+    assert "vrrp1: eth1 has only virtual IPs" in " ".join(output.split()), output
     assert fingerprint() == before
 
 

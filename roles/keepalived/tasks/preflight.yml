@@ -47,5 +47,5 @@
     that: __keepalived_bare_interfaces | length == 0
     quiet: true
     fail_msg: >-
-      {{ inventory_hostname }}: {{ __keepalived_bare_interfaces | join(', ') }} has only virtual addresses. When the
+      {{ inventory_hostname }}: {{ __keepalived_bare_interfaces | join(', ') }} has only virtual IPs. When the
       last one moves away, the kernel removes the interface's routes. Give the interface an address of its own.

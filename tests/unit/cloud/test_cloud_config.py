@@ -77,7 +77,7 @@ def test_the_clouds_load_balancer_has_the_public_addresses() -> None:
         cluster = Cluster({"lb1": {**variables, **more}}, {"load_balancers": ["lb1"]})
         return [problem.what for problem in addresses.check(cluster)]
 
-    assert problems() == ["there is no virtual address of kind public"]
+    assert problems() == ["there is no virtual IP of kind public"]
     assert problems(cloud=CLOUD, public_names=["www.example.org"]) == []
     assert problems(cloud=CLOUD) == ["there is no public name"]
     assert problems(cloud=changed(addresses="elastic")) == problems()

@@ -361,14 +361,14 @@ CASES: dict[str, Callable[[World], None]] = {
         _host("app1", "lab_kernel", "own")(world),
     ),
     "a directory is exported twice": _volumes({}, {"id": "volume2", "device": "/dev/vdc"}),
-    "a virtual address is outside the networks of a load balancer": _address(0, "address", "203.0.113.1"),
+    "a virtual IP is outside the networks of a load balancer": _address(0, "address", "203.0.113.1"),
     "a load balancer's address is outside its networks": _host("lb2", "node_address", "198.51.100.12"),
-    "a virtual address is also a host's": _address(0, "address", "192.0.2.13"),
-    "two virtual addresses are the same": _address(1, "address", "192.0.2.101"),
-    "two virtual addresses have the same name": lambda world: world.common["virtual_addresses"].append(
+    "a virtual IP is also a host's": _address(0, "address", "192.0.2.13"),
+    "two virtual IPs are the same": _address(1, "address", "192.0.2.101"),
+    "two virtual IPs have the same name": lambda world: world.common["virtual_addresses"].append(
         {"name": "public1", "address": "192.0.2.103", "kind": "public", "owner": "lb1"}
     ),
-    "a virtual address is not an IP address": lambda world: world.common["virtual_addresses"].append(
+    "a virtual IP is not an IP address": lambda world: world.common["virtual_addresses"].append(
         {"name": "public2", "address": "192.0.2.301", "kind": "public", "owner": "lb1"}
     ),
     "the owner of an address is not a load balancer": _address(0, "owner", "app1"),
@@ -535,7 +535,7 @@ def test_each_bad_input_gets_one_line(name: str) -> None:
 
 def test_all_problems_are_reported_together() -> None:
     world = World()
-    chosen = ["two pools have the same port", "a virtual address is also a host's", "a group has no host"]
+    chosen = ["two pools have the same port", "a virtual IP is also a host's", "a group has no host"]
     for name in chosen:
         CASES[name](world)
     assert sorted(world.lines()) == sorted(EXPECTED[name] for name in chosen)

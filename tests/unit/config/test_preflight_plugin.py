@@ -75,7 +75,7 @@ def test_all_problems_are_shown_with_file_and_line_and_no_traceback(state: Path,
     file = broken / "group_vars/all/broken.yml"
     assert any(
         line.startswith(
-            f"- virtual_addresses.0.address ({file}:3): the virtual address 203.0.113.5 (public1) is outside"
+            f"- virtual_addresses.0.address ({file}:3): the virtual IP 203.0.113.5 (public1) is outside"
         )
         for line in lines
     )

@@ -220,8 +220,8 @@ def test_drop_leaves_an_owned_address(node: Node) -> None:
             ["carry", "192.0.2.101", "192.0.2.99", "5"],
             "192.0.2.99 is not a peer of this host; its peers are 192.0.2.12",
         ),
-        (["hold", "../../etc/passwd", "5"], "is not the name of a virtual address"),
-        (["unhold", ""], "is not the name of a virtual address"),
+        (["hold", "../../etc/passwd", "5"], "is not the name of a virtual IP"),
+        (["unhold", ""], "is not the name of a virtual IP"),
     ],
 )
 def test_bad_input_is_one_line(node: Node, arguments: list[str], message: str) -> None:

@@ -67,7 +67,7 @@ def test_healthy_cluster() -> None:
     assert RELEASE in text
 
 
-# --- virtual addresses ----------------------------------------
+# --- virtual IPs ----------------------------------------
 
 
 def owned(**owners: list[str]) -> Facts:

@@ -2,7 +2,7 @@
 environment_name: celery
 internal_network: 198.18.18.0/24
 node_memory_megabytes: 1536
-# There is no load balancer: the database's own address replaces the virtual address of the primary.
+# There is no load balancer: the database's own address replaces the virtual IP of the primary.
 virtual_addresses:
   - {name: internal, address: 198.18.18.41, kind: internal, owner: db1}
 # The forge, with queues and an entry of each kind. Operations need literal values.
