@@ -23,11 +23,13 @@ ansible:
         - --inventory=${BULKHEAD_STATE}/inventory
   playbooks:
     create: ${MOLECULE_PROJECT_DIRECTORY}/lab/create.yml
+    cleanup: ${MOLECULE_PROJECT_DIRECTORY}/lab/journals.yml
     destroy: ${MOLECULE_PROJECT_DIRECTORY}/lab/destroy.yml
 scenario:
   # Only the cluster scenario does a dry run on fresh hosts, because it includes every role. scripts/molecule first
   # removes the leftovers of an interrupted run, if there are any.
   test_sequence: [create, prepare, converge, idempotence, verify, destroy]
+  destroy_sequence: [destroy]  # without cleanup, which then runs only after a failure
 verifier:
   name: testinfra
   directory: tests
