@@ -13,7 +13,7 @@ import queue
 import shlex
 import threading
 import time
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -82,7 +82,9 @@ class Connections:
         self._connect_timeout_seconds = connect_timeout_seconds
         self._open: dict[str, Connection] = {}
         self._locks: dict[str, threading.Lock] = {}
-        self._free: dict[str, threading.Semaphore] = {}
+        # The commands of each host, in order of arrival. The first SESSIONS run, and the others wait.
+        self._queues: defaultdict[str, list[object]] = defaultdict(list)
+        self._queue_moved = threading.Condition()
         self._guard = threading.Lock()
 
     def __enter__(self) -> Connections:
@@ -227,19 +229,29 @@ class Connections:
 
     @contextlib.contextmanager
     def _session(self, host: Host, shown: str, timeout_seconds: float) -> Iterator[paramiko.Channel]:
-        """Waits for one of the host's SESSIONS and opens it."""
-        with self._guard:
-            free = self._free.setdefault(host.name, threading.Semaphore(SESSIONS))
-        if not free.acquire(timeout=timeout_seconds):
-            message = f"`{shown}` did not start within {timeout_seconds:g} s: {SESSIONS} others are running."
-            raise TimedOutError(host.name, message)
+        """Waits for one of the host's SESSIONS and opens it.
+
+        A semaphore would not do: threads that run commands in a loop would starve the one that waits."""
+        ticket = object()
+        with self._queue_moved:
+            tickets = self._queues[host.name]
+            tickets.append(ticket)
         try:
+            with self._queue_moved:
+                admitted = self._queue_moved.wait_for(lambda: ticket in tickets[:SESSIONS], timeout_seconds)
+            if not admitted:
+                raise TimedOutError(
+                    host.name,
+                    f"`{shown}` did not start within {timeout_seconds:g} s: {SESSIONS} others are running.",
+                )
             with contextlib.closing(
                 self._connection(host).transport.open_session(timeout=timeout_seconds)
             ) as channel:
                 yield channel
         finally:
-            free.release()
+            with self._queue_moved:
+                tickets.remove(ticket)
+                self._queue_moved.notify_all()
 
     def _exchange(
         self,

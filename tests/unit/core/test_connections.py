@@ -12,6 +12,7 @@ import pytest
 
 from bulkhead.cluster import connections
 from bulkhead.cluster.connections import Connections, answers_of, each
+from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import (
     CommandError,
@@ -226,10 +227,25 @@ def test_concurrent_sessions_stay_within_openssh_limit() -> None:
     assert meeting.most == connections.SESSIONS < 10
 
 
+def test_commands_in_a_loop_do_not_starve_a_waiting_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(connections, "SESSIONS", 1)
+    meeting, target = Meeting(1), host()
+    waiting = threading.Thread(target=meeting.meet, args=(target,))
+    with meeting._session(target, "first", 10):
+        waiting.start()
+        poll_until(lambda: len(meeting._queues[target.name]), lambda n: n == 2, seconds=10, poll_seconds=0.01)
+    with meeting._session(target, "third", 10):
+        waiting.join(timeout=10)
+        assert not waiting.is_alive()
+
+
 def test_command_reports_that_no_session_is_free(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connections, "SESSIONS", 0)
+    meeting = Meeting(1)
     with pytest.raises(TimedOutError, match="`id` did not start within"):
-        Connections().run(host(), "id", timeout_seconds=0.01)
+        meeting.run(host(), "id", timeout_seconds=0.01)
+    monkeypatch.setattr(connections, "SESSIONS", 1)
+    meeting.meet(host())  # the command that gave up has left the queue
 
 
 def test_commands_use_passwordless_sudo() -> None:
