@@ -323,11 +323,14 @@ def conda():
 
 @only_long
 @pytest.mark.parametrize("version", ["3.12", "3.14"])
-def test_another_python_is_part_of_the_release(builder, shop, conda, version):
+def test_another_python_is_part_of_the_release(builder, shop, conda, version, tmp_path):
     write(shop, {"requirements.txt": pin(sdist(shop / "packages", "tinyshelf")) + "--find-links packages\n"})
     release, _ = build(builder, shop, "tinyshelf", secrets=conda, python=version)
     releases = builder.applications / "shop/releases"
-    unpack(str(release.archive), release.id, releases)
+    incoming = tmp_path / "incoming"  # unpack() needs an empty directory
+    incoming.mkdir()
+    unpack(str(release.archive), release.id, incoming)
+    shutil.move(incoming / release.id, releases)
     (builder.home / "conda").rename(builder.home / "gone")  # as on a host that is no builder
     try:
         program = (
