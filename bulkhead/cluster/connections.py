@@ -15,6 +15,7 @@ import threading
 import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from concurrent.futures import Future
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, TypeVar
@@ -63,6 +64,8 @@ KEEPALIVE_SECONDS = 1
 CHUNK_BYTES = 64 * 1024
 
 T = TypeVar("T")
+# With a Future, a command starts at once and gets its standard input later.
+Input = str | bytes | IO[bytes] | Future[str] | None
 
 # paramiko logs errors that it also raises; we report the exceptions.
 logging.getLogger("paramiko").setLevel(logging.CRITICAL + 1)
@@ -105,7 +108,7 @@ class Connections:
         command: str,
         *,
         sudo: bool = True,
-        input: str | bytes | IO[bytes] | None = None,
+        input: Input = None,
         shown: str = "",
         timeout_seconds: float = COMMAND_TIMEOUT_SECONDS,
         check: bool = True,
@@ -258,7 +261,7 @@ class Connections:
         host: Host,
         full: str,
         shown: str,
-        input: str | bytes | IO[bytes] | None,
+        input: Input,
         receive: Callable[[bytes], Any],
         timeout_seconds: float,
     ) -> tuple[bytes, int]:
@@ -423,7 +426,9 @@ def answers_of(outcomes: Mapping[str, T | Error], *, doing: str) -> dict[str, T]
     return {name: outcome for name, outcome in outcomes.items() if not isinstance(outcome, Error)}
 
 
-def _feed(channel: paramiko.Channel, input: str | bytes | IO[bytes] | None) -> None:
+def _feed(channel: paramiko.Channel, input: Input) -> None:
+    if isinstance(input, Future):
+        input = input.result()
     try:
         if isinstance(input, str):
             channel.sendall(input.encode())

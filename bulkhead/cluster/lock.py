@@ -21,7 +21,7 @@ from typing import Any
 
 from bulkhead import FORMAT
 from bulkhead.cluster import ledger
-from bulkhead.cluster.connections import Connections, Result
+from bulkhead.cluster.connections import Connections, Input, Result
 from bulkhead.cluster.etcd import PREFIX, Call, Etcd, SilentError, Store, decode, encode
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import (
@@ -229,7 +229,7 @@ class Actions:
         host: Host,
         command: str,
         *,
-        input: str | None = None,
+        input: Input = None,
         timeout_seconds: float,
         check: bool = True,
     ) -> Result:

@@ -84,4 +84,5 @@ def switch(candidate: str, seconds: float) -> str:
 
 
 if __name__ == "__main__":
-    print(switch(sys.argv[1], float(sys.argv[2])))
+    print(switch(sys.argv[1], float(sys.argv[2])), flush=True)
+    os._exit(0)  # clients would wait for the interpreter's cleanup

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
-from contextlib import AbstractContextManager
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import Future
+from contextlib import AbstractContextManager, contextmanager
 from typing import Protocol
 
 from bulkhead.cluster import patroni
 from bulkhead.cluster.programs import Probe
-from bulkhead.config.inventory import Inventory
+from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.databases.hold import Redirect, clients_held
@@ -18,12 +20,12 @@ from bulkhead.status.facts import Node
 
 STATUS = "See the problem: bulkhead status"
 # Patroni repoints the other standbys to a new primary only after 2 s, and commits wait for one of them. This
-# script makes the same change at once. It skips a file that Patroni has started to write.
+# Bash script makes the same change at once. It skips a file that Patroni has started to write.
 FOLLOW = """set -e; umask 077
 cd "$(sed -n 's/^  data_dir: //p' /etc/patroni/config.yml)"
 change() {
-    text=$(cat "$1")
-    case $text in *"$2"*) printf '%s\\n' "${text%%"$2"*}$3${text#*"$2"}" >"$1.new" && mv "$1.new" "$1" ;; esac
+    text=$(<"$1")
+    case $text in *"$2"*) printf '%s\\n' "${text/"$2"/"$3"}" >"$1.new" && mv "$1.new" "$1" ;; esac
 }
 change ~postgres/.pgpass.patroni "$1:" "$2:"
 change postgresql.conf " host=$1 " " host=$2 "
@@ -58,13 +60,30 @@ class RealMembers(Facade):
 
     def follow(self, old: str, new: str) -> None:
         """Repoints the other standbys to the new primary. If that fails, Patroni does it."""
+        with self.prepare_follow(old, new, FOLLOW_SECONDS) as follow:
+            follow()
+
+    @contextmanager
+    def prepare_follow(self, old: str, new: str, seconds: float) -> Iterator[Callable[[], None]]:
+        """Starts the commands of follow() in advance, so that clients do not wait for SSH and sudo. They
+        change nothing unless the yielded function is called within `seconds`."""
         addresses = [self._hosts[name].node_address for name in (old, new)]
-        command = shlex.join(["runuser", "-u", "postgres", "--", "sh", "-c", FOLLOW, "follow", *addresses])
-        self._connections.each(
-            [host for name, host in self._hosts.items() if name not in (old, new)],
-            lambda host: self.work(host.name, command, FOLLOW_SECONDS),
-            timeout_seconds=FOLLOW_SECONDS,
-        )
+        script = f"read -r _ || exit 0\n{FOLLOW}"
+        command = shlex.join(["runuser", "-u", "postgres", "--", "bash", "-c", script, "follow", *addresses])
+        trigger: Future[str] = Future()
+
+        def repoint(host: Host) -> None:
+            self._actions.run(host, command, input=trigger, timeout_seconds=seconds)
+
+        standbys = [host for name, host in self._hosts.items() if name not in (old, new)]
+        thread = threading.Thread(target=self._connections.each, args=(standbys, repoint), daemon=True)
+        thread.start()
+        try:
+            yield lambda: trigger.set_result("\n")
+        finally:
+            if not trigger.done():
+                trigger.set_result("")
+            thread.join(FOLLOW_SECONDS)
 
 
 def require(inventory: Inventory, host: str | None) -> None:

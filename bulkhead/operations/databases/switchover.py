@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import dataclass
 
 from bulkhead.cluster import patroni
@@ -110,13 +111,18 @@ def run(operation: Operation, members: Members, host: str | None = None) -> None
 def hand_over(planned: Switchover, members: Members) -> None:
     """Returns when the candidate accepts writes."""
     members.work(planned.leader, CHECKPOINT, HAND_OVER_SECONDS)
-    with members.clients_held() as redirect:
+    prepared = (  # the released protocol has only follow()
+        members.prepare_follow(planned.leader, planned.candidate, HAND_OVER_SECONDS)
+        if isinstance(members, RealMembers)
+        else nullcontext(lambda: members.follow(planned.leader, planned.candidate))
+    )
+    with prepared as follow, members.clients_held() as redirect:
         if reason := members.switch(planned.leader, planned.candidate, HAND_OVER_SECONDS):
             raise FailedError(
                 f"{planned.candidate} did not take over from {planned.leader}: {reason}.", hint=STATUS
             )
+        follow()
         redirect(planned.leader, planned.candidate)
-        members.follow(planned.leader, planned.candidate)
     try:
         retry_until(
             lambda: members.work(planned.candidate, WRITE, WRITE_SECONDS),

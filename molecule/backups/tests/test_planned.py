@@ -2,6 +2,7 @@
 
 import time
 
+import pytest
 import traffic
 from backups import (
     MEMBERS,
@@ -11,12 +12,17 @@ from backups import (
     environment,
     leader,
     on_node,
+    standby,
     superuser,
     wait_until_healthy,
 )
 
 from bulkhead.cluster.haproxy import RuntimeApi
+from bulkhead.cluster.lock import Actions
+from bulkhead.errors import FailedError
 from bulkhead.operations.databases.hold import hold
+from bulkhead.operations.databases.members import RealMembers
+from bulkhead.operations.databases.switchover import Switchover, hand_over
 from tests.scenario import wait_until
 
 PAUSE_SECONDS = 3
@@ -36,6 +42,20 @@ def test_a_switchover_refuses_no_write():
     assert rows.longest_gap <= PAUSE_SECONDS
     assert "Traceback" not in on_node(old, f"journalctl --unit patroni --since @{started:.0f}")
     assert rows.lacking(numbers()) == set()
+
+
+def test_refused_switchover_repoints_no_standby():
+    wait_until_healthy()
+    primary, candidate = leader(), standby()
+    [other] = set(MEMBERS) - {primary, candidate}
+    receiver = "SELECT pid FROM pg_stat_wal_receiver"
+    before = superuser(other, receiver)
+    members = RealMembers(environment(), connections, Actions(connections, None))
+    members.switch = lambda *_: "no good candidates have been found"
+    with pytest.raises(FailedError):
+        hand_over(Switchover(primary, candidate, 0), members)
+    assert superuser(other, receiver) == before
+    assert "read -r" not in on_node(other, "ps -u postgres -o args")
 
 
 def test_connection_hold_expires_without_its_controller():

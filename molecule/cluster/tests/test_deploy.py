@@ -2,8 +2,7 @@
 a deploy that was interrupted anywhere can be completed. Each test prints the requests and the losses.
 
 One deploy is killed and resumed at each step in turn. For each step, another deploy is killed there and
-rolled back. The short form resumes at three steps and rolls back at one. It switches workers only in the
-first two tests, and drains them for the rest, which test requests.
+rolled back. The short form deploys only one bad release, with the workers drained.
 """
 
 import re

@@ -36,6 +36,7 @@ class Cluster:
         self.log: list[str] = []
         self.refusal = ""
         self.held = False
+        self.upstream = "db1"  # of the other standby
         self.routes: list[tuple[str, str]] = []
         self.failing: dict[str, BaseException] = {}
         self.versions = "patronictl version 4.0.7"
@@ -114,6 +115,7 @@ class Cluster:
 
     def follow(self, old: str, new: str) -> None:
         assert old != new == self.leader
+        self.upstream = new
 
     def reboot(self, host: str) -> None:
         assert host != self.leader, "the primary must switch over first"
@@ -164,6 +166,7 @@ def test_the_most_current_standby_takes_over(
     switch_over(environment, cluster)
     assert cluster.log == ["db1 to db3", "db3: write"]
     assert cluster.routes == [("db1", "db3")]
+    assert cluster.upstream == "db3"
     assert "db3 takes over from db1. It is 0 B behind." in capsys.readouterr().out
     assert ledger(tmp_path) == [("began", "db3"), ("leads", "db3"), ("ended", None)]
 
@@ -226,6 +229,7 @@ def test_a_refusal_of_patroni_is_reported(environment: Inventory, cluster: Clust
     with pytest.raises(FailedError, match=r"db2 did not take over from db1: .*no good candidates"):
         switch_over(environment, cluster)
     assert cluster.routes == []
+    assert cluster.upstream == "db1"
 
 
 def test_failed_write_on_the_new_primary_is_a_failure(environment: Inventory, cluster: Cluster) -> None:
