@@ -5,5 +5,8 @@ scenario:
   # check: a dry run must also be accurate on hosts that were never converged.
   test_sequence: [create, check, converge, idempotence, verify, destroy]
 verifier:
+  env:
+    # `make prove` builds the hosts under `linear`, which skips no plays. The tests need the default strategy.
+    ANSIBLE_STRATEGY: mitogen_linear
   additional_files_or_dirs:
     - ../../../tests/infra
