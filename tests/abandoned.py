@@ -148,7 +148,7 @@ def require_evacuation_survives_its_controller(
         free_lock()
         # The next evacuation is refused until the hosts have finished the work already started.
         again = poll_until(
-            lambda: fab(*evacuate),
+            lambda: fab(*evacuate, timeout=2 * PATIENCE_SECONDS),
             lambda done: done.returncode == 0,
             seconds=2 * PATIENCE_SECONDS,
             poll_seconds=1,
@@ -169,7 +169,8 @@ def require_evacuation_survives_its_controller(
     for tree in trees:
         tree.prove()
 
-    result = fab("volumes.confirm", "volume1", "--yes")
+    # It verifies every repository again, so it gets as much time as the evacuation.
+    result = fab("volumes.confirm", "volume1", "--yes", timeout=2 * PATIENCE_SECONDS)
     assert result.returncode == 0, result.stdout + result.stderr
     (volume,) = [
         entry for entry in json.loads(fab("volumes", "--json").stdout)["volumes"] if entry["id"] == "volume1"
