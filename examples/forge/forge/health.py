@@ -6,6 +6,7 @@ not the response to the load balancer.
 """
 
 import enum
+import math
 import secrets
 import threading
 import time
@@ -48,8 +49,9 @@ class Check:
         self._lock = threading.Lock()
         self._idle = threading.Event()
         self._idle.set()
-        # At most half of the threads wait for a result. The rest serve health checks and fail fast.
+        # In an outage, half of the threads wait for a result. The rest serve health checks and fail fast.
         self._waiting = threading.BoundedSemaphore(max(1, settings.POOL_THREADS // 2))
+        self._fail_fast_until = -math.inf
         self._started_at = 0.0
         self._result: Result | None = None
 
@@ -80,12 +82,14 @@ class Check:
     def still_fails(self) -> bool:
         """Returns whether the dependency is still down. For requests that cannot succeed without it.
 
-        A few requests at a time wait for a new result, up to the deadline. Otherwise the first request after
-        a recovery would still be refused. The other requests use the last known result.
+        Requests wait for a new result, up to the deadline: after a switchover, the load balancers release
+        them all before the probe has reconnected. Once a wait has failed, only a few requests at a time wait,
+        and the others use the last known result.
         """
         if self._latest(unless_slow=True).ok:
             return False
-        if not self._waiting.acquire(blocking=False):
+        has_slot = self._waiting.acquire(blocking=False)
+        if not has_slot and time.monotonic() < self._fail_fast_until:
             return self.is_known_to_fail()
         try:
             deadline = time.monotonic() + DEADLINE_SECONDS
@@ -94,9 +98,11 @@ class Check:
                 self._idle.wait(max(0.0, deadline - time.monotonic()))
                 if self._latest(unless_slow=True).ok:
                     return False
+            self._fail_fast_until = time.monotonic() + 2 * DEADLINE_SECONDS  # outlasts the next wait
             return True
         finally:
-            self._waiting.release()
+            if has_slot:
+                self._waiting.release()
 
     def forget(self) -> None:
         self._result = None

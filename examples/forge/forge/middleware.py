@@ -34,7 +34,7 @@ def response_headers(get_response: Handler) -> Handler:
 def database_gate(get_response: Handler) -> Handler:
     """While the primary is known to be down, serves reads from a standby and returns 503 for the rest.
 
-    A few requests first wait for the primary to recover.
+    Requests first wait briefly for the primary to recover.
 
     Without this gate, every thread would wait for the connect timeout and health checks would queue behind
     them. The load balancers would then remove every host from the pool, although none is faulty.

@@ -131,6 +131,15 @@ class Health(SimpleTestCase):
         threading.Timer(health.DEADLINE_SECONDS / 4, unblock.set).start()
         self.assertFalse(database.still_fails())
 
+    def test_every_request_waits_after_a_switchover(self):
+        database = self.checks[1]
+        unblock = self.answers["database"] = threading.Event()
+        self.addCleanup(unblock.set)
+        self.ready()
+        self.enterContext(mock.patch.object(database, "_waiting", threading.Semaphore(0)))  # no free slot
+        threading.Timer(health.DEADLINE_SECONDS / 4, unblock.set).start()
+        self.assertFalse(database.still_fails())
+
     def test_probe_from_before_a_recovery_is_repeated(self):
         database = self.checks[1]
         outcomes = [OperationalError("connection refused"), OperationalError("connection refused"), "fine"]
@@ -138,11 +147,12 @@ class Health(SimpleTestCase):
             self.ready()
             self.assertFalse(database.still_fails())
 
-    def test_other_requests_fail_fast_while_one_waits(self):
+    def test_other_requests_fail_fast_after_a_failed_wait(self):
         database = self.checks[1]
         unblock = self.answers["database"] = threading.Event()
         self.addCleanup(unblock.set)
         self.ready()
+        self.assertTrue(database.still_fails())
         only_slot = self.enterContext(mock.patch.object(database, "_waiting", threading.Lock()))
         waiter = threading.Thread(target=database.still_fails)
         waiter.start()
@@ -187,7 +197,8 @@ class SilentDatabaseTest(SimpleTestCase):
         self.assertEqual(self.client.get("/readyz").json(), {"status": "degraded"})
         self.assertFalse(probe_finished.is_set(), "readiness waited for it")
         self.assertTrue(probe_finished.wait(10), "the probe outlived its connect timeout")
-        # Simulates another request that waits for the database to recover.
+        # Simulates a request whose wait has failed, and another one that still waits.
+        self.enterContext(mock.patch.object(checks.database, "_fail_fast_until", float("inf")))
         only_slot = self.enterContext(mock.patch.object(checks.database, "_waiting", threading.Lock()))
         only_slot.acquire()
         checks.database.ask(max_age_seconds=0)
