@@ -91,6 +91,16 @@
       when: lab_images | length > 0
       changed_when: false  # images are not part of the environment
 
+    # With cgroups version 1, all hosts together get the CPU time of one terminal session, whatever its nice value.
+    - name: Give the hosts priority over the controller
+      ansible.builtin.shell:
+        cmd: |
+          groups=/sys/fs/cgroup/cpu
+          [ -w $groups/cpu.shares ] || exit 0
+          mkdir -p $groups/libpod_parent
+          echo 4096 >$groups/libpod_parent/cpu.shares
+      changed_when: false # a setting of this machine until it reboots, not of the environment
+
     # With cgroups version 1, real-time processes need a budget, which a reboot resets.
     - name: Allow real-time processes on hosts
       ansible.builtin.shell:
@@ -204,6 +214,9 @@
       {{ volumes | rejectattr('filer', 'defined') | rejectattr('local', 'defined') | map(attribute='id')
          if inventory_hostname in groups[app_servers_group] | default([]) + groups[workers_group] | default([])
          else [] }}
+    # `bulkhead status` starts a program on every host at once. With equal shares, Patroni then misses its health
+    # checks, and the load balancers close every database connection.
+    lab_tier_cpu_shares: "{{ 4096 if 'databases' in group_names else 2048 if 'app_servers' in group_names else 1024 }}"
     # Stable across restarts, as on a real host. Otherwise neighbours would use the old MAC address for a while.
     lab_mac: "{{ '02:42:%02x:%02x:%02x:%02x' | format(*(ansible_host.split('.') | map('int'))) }}"
   tasks:
@@ -219,7 +232,7 @@
              '--label=bulkhead.state=' ~ lab_state,
              '--network=' ~ hostvars['localhost'].lab_network_name,
              '--ip=' ~ ansible_host, '--mac-address=' ~ lab_mac, '--no-hosts',
-             '--stop-timeout=10', '--cpu-shares=' ~ lab_cpu_shares | default(1024),
+             '--stop-timeout=10', '--cpu-shares=' ~ lab_cpu_shares | default(lab_tier_cpu_shares),
              '--volume=' ~ lab_state ~ '/nodes/' ~ inventory_hostname ~ ':/etc/ssh/ssh_host_ed25519_key:ro']
             + lab_volumes | map('regex_replace', '(.+)', '--volume=' ~ lab_name ~ '-\1:/srv/volumes/\1') | list
             + (['--cpu-rt-runtime=' ~ lab_realtime] if lab_realtime is defined
@@ -247,6 +260,20 @@
       ansible.builtin.command:
         cmd: podman start {{ lab_container }}
       when: lab_status != 'paused'
+      changed_when: true
+
+    # keepalived forks for each check, which locks every library that it has mapped. If a busy host that shares the
+    # image's file holds that lock, advertisements are late and the VIPs fail over. A write-mode open copies it.
+    - name: Give load balancers their own copies of the libraries
+      ansible.builtin.command:
+        argv:
+          - podman
+          - exec
+          - "{{ lab_container }}"
+          - sh
+          - -ec
+          - 'for file in /usr/lib/*-linux-gnu/*.so.*; do : >>"$file"; done'
+      when: lab_status == 'absent' and 'load_balancers' in group_names
       changed_when: true
 
 # Waits for all hosts, because an interrupted run may have started some. One process does it, which is fast if all are
