@@ -255,9 +255,7 @@ def test_killed_deploy_is_rolled_back(place: str, cluster: Cluster, load: Load) 
             after = made_releases.build(cluster.inventory, connections, "new")
     with load:
         killed_at(place, cluster, "deploy", after, *NO_BAKE)
-        wait_until(
-            lambda: status().operation is None, LEASE_SECONDS + 60, "the killed controller's lock expires"
-        )
+        free_lock(cluster.inventory)
         require_reported(after)
         cluster.done("rollback", "--yes")
     cluster.require_healthy(before)
