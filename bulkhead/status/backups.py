@@ -51,11 +51,17 @@ def view(judge: Judge) -> tuple[Backups, ...]:
     if primary is None or primary.backups is None:
         return ()  # the missing primary is the finding
     _check_drills(judge, nodes)
-    for repository in primary.backups.repositories:
-        _check_repository(judge, primary.host, primary.backups, repository)
+    if not _is_newly_promoted(primary.backups):
+        for repository in primary.backups.repositories:
+            _check_repository(judge, primary.host, primary.backups, repository)
     return tuple(
         _row(repository, _last_verified(nodes, repository)) for repository in primary.backups.repositories
     )
+
+
+def _is_newly_promoted(state: backups.Node) -> bool:
+    """Until its backup timer runs again, a promoted standby has the values of its last term as primary."""
+    return not state.leads and time.time() - (state.at or 0) < BEHIND_SECONDS
 
 
 def _last_verified(nodes: list[Node], repository: backups.Repository) -> float | None:

@@ -74,6 +74,14 @@ def test_problems(changes: dict[str, Any], code: str, value: str, hint: str) -> 
     assert hint in finding(see(cluster(**changes)), code, "builder1", value).hint
 
 
+@pytest.mark.parametrize(("timer_ran_ago", "codes"), [(60, []), (HOUR, ["wal_archive_lag"])])
+def test_former_primary_is_promoted_again(timer_ran_ago: int, codes: list[str]) -> None:
+    as_standby = {**state(archived=time.time() - DAY), "leads": False, "at": time.time() - timer_ran_ago}
+    node = backups.parse({"state": as_standby, "drill": None})
+    report = see(facts(db1=replace(facts().nodes["db1"], backups=node)))
+    assert [problem.code for problem in report.findings] == codes
+
+
 def test_old_backups_and_drills() -> None:
     old = {**state()["repositories"]["builder1"]["backups"][0], "ended": int(time.time()) - 3 * DAY}
     report = see(cluster({"proven": drilled(20), "failed": drilled(1, "no marker")}, backups=[old]))
