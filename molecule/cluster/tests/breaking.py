@@ -58,10 +58,10 @@ def require_nothing_lost(load: Load) -> None:
     """The error includes the hosts' logs from the first loss, because the hosts are gone when it is read."""
     if not load.losses:
         return
-    loss = load.losses[0]
+    moment = load.losses[0].at
     command = (
         "journalctl --utc --quiet --output=short-precise"
-        f" --since=@{loss.at - 3:.0f} --until=@{loss.ended + 3:.0f}"
+        f" --since=@{moment - 3:.0f} --until=@{moment + 3:.0f}"
         # Skip successful requests and logins, which are most of a journal.
         """ | grep -vE '"level": "info"|"event": "|sshd|sudo|systemd-logind|session'"""
         " | cut -c 8-300 | tail -n 15"

@@ -12,7 +12,7 @@ from threading import Event, Thread
 from typing import Any
 
 import pytest
-from breaking import PACE, on_node, require_nothing_lost, wait_for_load
+from breaking import on_node, require_nothing_lost
 
 from bulkhead.operations.drills.load import Load, everything
 from bulkhead.status.outside import client_context
@@ -72,8 +72,7 @@ def test_lost_database_connections_fail_no_read(
         "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity"
         " WHERE application_name LIKE 'forge app%' \\watch i=2 c=5\n"
     )
-    with Load(inventory, everything([vip.address for vip in public_addresses], pace=PACE)) as load:
-        wait_for_load(load)
+    with Load(inventory, everything([vip.address for vip in public_addresses])) as load:
         terminated = on_node(leader, "sudo -u postgres psql --no-align --tuples-only", given=end_all).split()
     print(f"connections ended: {', '.join(terminated)}; {load.told}")
     assert sum(map(int, terminated)) > 20
