@@ -27,6 +27,8 @@ all:
         app2: {ansible_host: 198.18.0.22}
       vars:
         node_memory_megabytes: 3328
+        # While one restarts, the other serves every request and must still pass its health checks.
+        lab_cpu_shares: 8192
     workers:
       hosts:
         worker1: {ansible_host: 198.18.0.31}
