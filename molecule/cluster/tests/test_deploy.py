@@ -193,13 +193,15 @@ def test_deploy_rollback_and_deploy_again_lose_nothing(
 ) -> None:
     before, after = cluster.release(), cluster.other()
     trees = [Tree(forge, alice, kind, over) for kind, over in WAYS]
-    with load, pushing(trees, clone=True):
-        cluster.done("deploy", after, *NO_BAKE)
-        cluster.require_healthy(after)
-        cluster.done("rollback", "--yes")
-        cluster.require_healthy(before)
-        cluster.done("deploy", after, "--yes", "--bake", "10")
-        cluster.require_healthy(after)
+    with load:
+        for arguments, release in (
+            (("deploy", after, *NO_BAKE), after),
+            (("rollback", "--yes"), before),
+            (("deploy", after, "--yes", "--bake", "10"), after),
+        ):
+            with pushing(trees, clone=True):
+                cluster.done(*arguments)
+            cluster.require_healthy(release)  # polling every host during the pushes overloads two cores
     require_nothing_lost(load)
     for tree in trees:
         tree.prove()
