@@ -63,7 +63,7 @@ def require_nothing_lost(load: Load) -> None:
         "journalctl --utc --quiet --output=short-precise"
         f" --since=@{moment - 3:.0f} --until=@{moment + 3:.0f}"
         # Skip successful requests and logins, which are most of a journal.
-        """ | grep -vE '"level": "info"|"event": "|sshd|sudo|systemd-logind|session'"""
+        """ | grep -vE '"level": "info"|"event": "|sshd|sudo|systemd-logind|session-.*scope'"""
         " | cut -c 8-300 | tail -n 15"
     )
     with Connections() as fresh:
