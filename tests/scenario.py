@@ -56,10 +56,10 @@ def end_old_logins(group: str, role: str) -> None:
     assert result.returncode == 0, result.stdout
 
 
-def fail_back_addresses(fab: Callable[..., object], *, drain_seconds: int = 2) -> None:
+def fail_back_addresses(fab: Callable[..., object]) -> None:
     """Moves addresses back to their usual owners.
 
     If this machine stalls briefly, the other load balancer takes an address, and only an operation moves it
     back. test_failover checks that addresses do not move without a cause.
     """
-    fab("lb.failback", f"--drain-deadline={drain_seconds}", "--yes")
+    fab("lb.failback", "--drain-deadline=2", "--yes")

@@ -106,12 +106,10 @@ def current_problems() -> dict[str, str]:
     return problems | ({seen.operation: ""} if seen.operation else {})
 
 
-def wait_until_healthy(
-    fab: Callable[..., subprocess.CompletedProcess[str]], seconds: float, *, drain_seconds: int = 2
-) -> None:
+def wait_until_healthy(fab: Callable[..., subprocess.CompletedProcess[str]], seconds: float) -> None:
     """Waits until the cluster is healthy, and prints each finding with the time it appeared.
 
-    Under load, set `drain_seconds` to ANSWER_SECONDS: database sessions last until the drain deadline.
+    Stop the load first: two slow cores cannot serve it and probe every host in time.
     """
     started = time.monotonic()
     history: list[tuple[float, str]] = []
@@ -123,7 +121,7 @@ def wait_until_healthy(
             history.append((time.monotonic() - started, summary))
         # This also closes an operation that a killed controller left open there.
         if problems and all(hint.startswith("bulkhead lb.") for hint in problems.values()):
-            fail_back_addresses(fab, drain_seconds=drain_seconds)
+            fail_back_addresses(fab)
         return not problems
 
     try:

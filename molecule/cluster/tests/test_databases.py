@@ -66,15 +66,15 @@ def first_secrets():
 
 @only_long
 def test_every_password_changes_and_no_request_fails(inventory, token, fab, first_secrets):
+    output = bulkhead("secrets", "--rotate")  # changes only the file
+    breaking.environment.cache_clear()
+    wait_until_healthy(fab, 60)  # operations still log in before the converge
     with users(inventory, token) as load:
         wait_for_load(load)
-        output = bulkhead("secrets", "--rotate")
-        breaking.environment.cache_clear()
-        wait_until_healthy(fab, 60)  # operations still log in before the converge
         output += bulkhead("converge")
-        wait_until_healthy(fab, 120, drain_seconds=breaking.ANSWER_SECONDS)
     print(output, load.told)
     require_nothing_lost(load)
+    wait_until_healthy(fab, 120)
 
     new = secrets.read(SECRETS_FILE)
     assert [name for name in secrets.ROTATED if new[name] == first_secrets[name]] == []

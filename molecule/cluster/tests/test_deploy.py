@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -19,7 +20,6 @@ from typing import Any
 import made_releases
 import pytest
 from breaking import (
-    ANSWER_SECONDS,
     aside,
     free_lock,
     on_node,
@@ -137,7 +137,7 @@ class Cluster:
     def require_healthy(self, release: str) -> None:
         """All hosts on this release, none drained, no operation open, the lock free, nothing wrong."""
         assert self.release() == release
-        wait_until_healthy(self.fab, WELL_SECONDS, drain_seconds=ANSWER_SECONDS)
+        wait_until_healthy(self.fab, WELL_SECONDS)
 
 
 @pytest.fixture(scope="module")
@@ -189,26 +189,28 @@ def load(inventory: Inventory, token: str) -> Iterator[Load]:
 
 @only_long  # the scenario `three_hosts` deploys and rolls back under load
 def test_deploy_rollback_and_deploy_again_lose_nothing(
-    cluster: Cluster, load: Load, forge: Forge, alice: Person
+    cluster: Cluster, token: str, forge: Forge, alice: Person
 ) -> None:
     before, after = cluster.release(), cluster.other()
     trees = [Tree(forge, alice, kind, over) for kind, over in WAYS]
-    with load:
-        for arguments, release in (
-            (("deploy", after, *NO_BAKE), after),
-            (("rollback", "--yes"), before),
-            (("deploy", after, "--yes", "--bake", "10"), after),
-        ):
-            with pushing(trees, clone=True):
-                cluster.done(*arguments)
-            cluster.require_healthy(release)  # polling every host during the pushes overloads two cores
-    require_nothing_lost(load)
+    responses: Counter[tuple[str, str]] = Counter()
+    for arguments, release in (
+        (("deploy", after, *NO_BAKE), after),
+        (("rollback", "--yes"), before),
+        (("deploy", after, "--yes", "--bake", "10"), after),
+    ):
+        with users(cluster.inventory, token) as load, pushing(trees, clone=True):
+            cluster.done(*arguments)
+        print(load.told)
+        require_nothing_lost(load)
+        responses += load.releases
+        cluster.require_healthy(release)
     for tree in trees:
         tree.prove()
         assert not tree.refused, "a push had to be retried"
-    assert load.requests > 200, "too few requests for a meaningful result"
-    servers_of = {release: {s for s, r in load.releases if r == release} for release in (before, after)}
-    assert servers_of[before] == servers_of[after] == set(cluster.servers), load.told
+    assert responses.total() > 200, "too few requests for a meaningful result"
+    servers_of = {release: {s for s, r in responses if r == release} for release in (before, after)}
+    assert servers_of[before] == servers_of[after] == set(cluster.servers), responses
 
 
 # --- a controller that dies ---------------------------------------------------------------------------------
