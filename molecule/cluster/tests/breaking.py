@@ -22,6 +22,7 @@ ANSWER_SECONDS = 8  # longer than the load's longest response
 # Two cores run the whole cluster, its users and the operation under test. At full pace the users take one
 # core, and requests are then lost because the machine is overloaded.
 PACE = 0.3
+SETTLE_SECONDS = 30  # of load after an operation, to catch faults that appear late
 PASSWORD = "a-long-enough-one"  # for the account that the tests create
 SSH_CONFIG = Path(os.environ["BULKHEAD_STATE"]) / "ssh_config"
 # Hosts that tests have drained, and queues that are unserved as a result. Findings about them are ignored.

@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import time
 from pathlib import Path
 
 import breaking
@@ -72,6 +73,7 @@ def test_every_password_changes_and_no_request_fails(inventory, token, fab, firs
     with users(inventory, token) as load:
         wait_for_load(load)
         output += bulkhead("converge")
+        time.sleep(breaking.SETTLE_SECONDS)
     print(output, load.told)
     require_nothing_lost(load)
     wait_until_healthy(fab, 120)

@@ -20,6 +20,7 @@ from typing import Any
 import made_releases
 import pytest
 from breaking import (
+    SETTLE_SECONDS,
     aside,
     free_lock,
     on_node,
@@ -201,6 +202,7 @@ def test_deploy_rollback_and_deploy_again_lose_nothing(
     ):
         with users(cluster.inventory, token) as load, pushing(trees, clone=True):
             cluster.done(*arguments)
+            time.sleep(SETTLE_SECONDS)
         print(load.told)
         require_nothing_lost(load)
         responses += load.releases
