@@ -19,6 +19,7 @@ from bulkhead.operations.drain.worker_cluster import (
     last_of,
     require_brokers,
     require_node,
+    require_report,
     serves,
     wait_served,
 )
@@ -120,6 +121,7 @@ def _require_drained(host: str, plan: DrainPlan, cluster: WorkerCluster) -> list
         seconds=worker_cluster.SETTLE_SECONDS,
         poll_seconds=worker_cluster.POLL_SECONDS,
     )
+    require_report(nodes[host])
     if not is_drained(nodes[host]):
         raise FailedError(
             f"The workers of {host} did not stop.",

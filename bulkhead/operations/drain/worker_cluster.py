@@ -7,7 +7,6 @@ operator has drained.
 
 from __future__ import annotations
 
-import operator
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -232,15 +231,26 @@ def require_brokers(brokers: rabbitmq.BrokerCluster | None, tier: Tier) -> None:
         )
 
 
+def require_report(node: Node) -> None:
+    """Ends a wait in which the host did not respond. Its workers may be running or stopped."""
+    if node.release is None:
+        reason = node.unreachable or node.unknown.get("release", "no response")
+        raise FailedError(
+            f"{node.host} does not report the state of its workers: {reason.rstrip('.')}.",
+            hint="For details, run: bulkhead status",
+        )
+
+
 def wait_served(host: str, cluster: WorkerCluster) -> None:
     """Waits until the host runs every service, and the brokers count its workers as consumers."""
-    problems = poll_until(
-        lambda: _not_served(host, *cluster.look(), cluster.tier),
-        operator.not_,
+    nodes, brokers = poll_until(
+        cluster.look,
+        lambda state: not _not_served(host, *state, cluster.tier),
         seconds=SETTLE_SECONDS,
         poll_seconds=POLL_SECONDS,
     )
-    if problems:
+    require_report(nodes[host])
+    if problems := _not_served(host, nodes, brokers, cluster.tier):
         raise FailedError(
             f"The workers of {host} are not all ready after {SETTLE_SECONDS:g} s: {'; '.join(problems)}.",
             hint="For details, run: bulkhead status",

@@ -343,6 +343,21 @@ def test_restart_preconditions(
     assert cluster.done == []
 
 
+@pytest.mark.parametrize(
+    "silent", [gone("worker1"), Node("worker1", unknown={"release": "no answer in time"})]
+)
+@pytest.mark.parametrize(("run", "before"), [(run_drain, worker_release()), (run_undrain, drained_release())])
+def test_workers_of_a_silent_host_are_reported_as_unknown(run, before, silent, cluster, inventory):
+    def stop_responding(host):
+        cluster.nodes[host] = silent
+        return ""
+
+    cluster.nodes["worker1"] = node("worker1", before)
+    cluster.drain = cluster.undrain = stop_responding
+    with pytest.raises(FailedError, match=r"worker1 does not report the state of its workers: .*in time"):
+        run(inventory, cluster, "worker1", yes=True)
+
+
 def test_rolling_restart_stops_at_first_failure(cluster: Cluster, inventory: Inventory) -> None:
     cluster.ignores_commands = True
     cluster.nodes["worker1"] = node("worker1", worker_release(queues={"default": {}, "mail": {}}))
