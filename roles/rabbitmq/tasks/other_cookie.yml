@@ -37,4 +37,10 @@
             {ok, Cookie} = file:read_file("{{ __rabbitmq_cookie_file }}.new"),
             ok = file:rename("{{ __rabbitmq_cookie_file }}.new", "{{ __rabbitmq_cookie_file }}"),
             erlang:set_cookie(binary_to_atom(Cookie)).
+        removes: "{{ __rabbitmq_cookie_file }}.new" # an earlier attempt may have lost only the reply
       changed_when: true
+      # On a busy host rabbitmqctl can time out while it connects, and the other brokers have switched by then.
+      register: __rabbitmq_cookie_switch
+      until: __rabbitmq_cookie_switch is not failed
+      retries: 5
+      delay: 2
