@@ -86,6 +86,7 @@ class Writer:
     url: str
     token: str
     context: Any
+    pause_seconds: float = 0.1
     acknowledged: list[str] = field(default_factory=list)
     written_at: list[float] = field(default_factory=list)
     stop: Event = field(default_factory=Event)
@@ -110,7 +111,7 @@ class Writer:
             if self.write(name):
                 self.acknowledged.append(name)
                 self.written_at.append(time.monotonic())
-            self.stop.wait(0.1)
+            self.stop.wait(self.pause_seconds)
 
 
 def repositories(outside: Any, address: str) -> set[str]:

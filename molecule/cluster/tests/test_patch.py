@@ -30,6 +30,8 @@ from tests.packages import NEEDS_REBOOT, PACKAGE, SERVICE, offer_upgrade
 from tests.scenario import only_long, wait_until
 
 BATCH = 20  # jobs
+# Between two rows, and between two jobs. Each row adds two jobs, and apt needs its share of the two cores.
+PAUSE_SECONDS = 2
 OPTIONS = ("--yes", f"--drain-deadline={ANSWER_SECONDS}")
 
 
@@ -145,7 +147,7 @@ def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside):
         offer(host, NEEDS_REBOOT)
     before = boots(hosts)
     address = inventory.public_addresses[0]
-    writer = Writer(f"https://{address}", token, client_context(inventory))
+    writer = Writer(f"https://{address}", token, client_context(inventory), PAUSE_SECONDS)
     prefix, batches = f"patch-{uuid.uuid4().hex[:8]}", []
 
     def send_jobs():
@@ -153,9 +155,8 @@ def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside):
         for number, host in enumerate(itertools.cycle(["app1", "app2"])):
             if writer.stop.wait(2):
                 return
-            with making_jobs(
-                host, f"'{prefix} {number}'", f"--number {BATCH} --seconds 1 --pause 0.5"
-            ) as batch:
+            options = f"--number {BATCH} --seconds {PAUSE_SECONDS} --pause {PAUSE_SECONDS}"
+            with making_jobs(host, f"'{prefix} {number}'", options) as batch:
                 if batch.wait() == 0:
                     batches.append(number)
 
@@ -168,7 +169,7 @@ def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside):
     finally:
         writer.stop.set()
         for thread in threads:
-            thread.join(60)
+            thread.join(BATCH * PAUSE_SECONDS + 60)
     after = boots(hosts)
     assert [host for host in hosts if after[host] == before[host] or not is_upgraded(host)] == []
     lost = set(writer.acknowledged) - repositories(outside, address)
