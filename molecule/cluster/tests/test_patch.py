@@ -13,6 +13,7 @@ from threading import Thread
 import pytest
 from breaking import (
     ANSWER_SECONDS,
+    PACE,
     free_lock,
     on_node,
     require_nothing_lost,
@@ -32,6 +33,7 @@ from tests.scenario import only_long, wait_until
 BATCH = 20  # jobs
 # Between two rows, and between two jobs. Each row adds two jobs, and apt needs its share of the two cores.
 PAUSE_SECONDS = 2
+PATCH_SECONDS = 3600
 OPTIONS = ("--yes", f"--drain-deadline={ANSWER_SECONDS}")
 
 
@@ -48,7 +50,7 @@ def is_upgraded(host):
 
 
 def patch(fab, *arguments):
-    result = fab("patch", *arguments, *OPTIONS, timeout=3600)
+    result = fab("patch", *arguments, *OPTIONS, timeout=PATCH_SECONDS)
     print(result.stdout)
     assert result.returncode == 0, result.stderr
     return result.stdout
@@ -62,8 +64,8 @@ def healthy(fab):
 
 
 @contextmanager
-def loaded(inventory, token):
-    with users(inventory, token) as load:
+def loaded(inventory, token, pace=PACE):
+    with users(inventory, token, pace) as load:
         wait_for_load(load)
         yield
     print(load.told)
@@ -141,7 +143,9 @@ def test_dead_host_blocks_its_tier_only(nodes, fab):
 
 
 @only_long
-def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside):
+def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside, monkeypatch):
+    # The load must outlast the patch.
+    monkeypatch.setattr("bulkhead.operations.drills.load.LONGEST_SECONDS", 2 * PATCH_SECONDS)
     hosts = list(inventory.everyone)
     for host in hosts:
         offer(host, NEEDS_REBOOT)
@@ -164,7 +168,7 @@ def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside):
     for thread in threads:
         thread.start()
     try:
-        with loaded(inventory, token):
+        with loaded(inventory, token, PACE / 3):  # the rows and jobs are the rest of the load
             patch(fab)
     finally:
         writer.stop.set()
