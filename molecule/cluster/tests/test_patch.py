@@ -58,9 +58,10 @@ def patch(fab, *arguments):
 
 @pytest.fixture(autouse=True)
 def healthy(fab):
-    wait_until_healthy(fab, 120)
+    """After a patch, `status` makes apt count the updates again on every host, which takes minutes."""
+    wait_until_healthy(fab, 300)
     yield
-    wait_until_healthy(fab, 120)
+    wait_until_healthy(fab, 300)
 
 
 @contextmanager
