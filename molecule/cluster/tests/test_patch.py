@@ -49,8 +49,8 @@ def is_upgraded(host):
     return PACKAGE not in on_node(host, "apt-get --simulate upgrade")
 
 
-def patch(fab, *arguments):
-    result = fab("patch", *arguments, *OPTIONS, timeout=PATCH_SECONDS)
+def patch(fab, *arguments, options=OPTIONS):
+    result = fab("patch", *arguments, *options, timeout=PATCH_SECONDS)
     print(result.stdout)
     assert result.returncode == 0, result.stderr
     return result.stdout
@@ -170,7 +170,8 @@ def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside, 
         thread.start()
     try:
         with loaded(inventory, token, PACE / 3):  # the rows and jobs are the rest of the load
-            patch(fab)
+            # A keep-alive client leaves a draining load balancer with its next request, up to 5 s later.
+            patch(fab, options=("--yes", "--drain-deadline=20"))
     finally:
         writer.stop.set()
         for thread in threads:
