@@ -84,6 +84,17 @@ def test_a_frozen_primary_loses_its_sessions(back1: Host) -> None:
         back1.check_output("systemctl kill --signal=CONT sample")
 
 
+def test_a_busy_primary_keeps_its_sessions(back1: Host) -> None:
+    connection, who = connect(PRIMARY)
+    assert who == "back1"
+    back1.check_output("touch /run/sample/busy")
+    try:
+        with connection, pytest.raises(TimeoutError):
+            connection.recv(1)
+    finally:
+        back1.check_output("rm /run/sample/busy")
+
+
 def test_unchecked_member_gets_no_connection_after_a_start(lb1: Host) -> None:
     lb1.check_output("systemctl restart haproxy")
     # Right after the start: the connection is refused, or routes to the primary.
