@@ -42,6 +42,14 @@ IN_SERVICE = "not under maintenance"
 KHEPRI = "khepri_db"
 START_SECONDS = 600  # the unit's minimum TimeoutStartSec
 STOP_SECONDS = 120
+# RabbitMQ's drain only stops the leaders of queues. The other replicas can then split the vote, and
+# publishers wait for seconds. A transfer has one candidate. If it fails, the drain still forces an election.
+TRANSFER_LEADERS = (
+    "[ra:transfer_leadership(Leader, lists:nth(rand:uniform(length(Others)), Others))"
+    " || Queue <- rabbit_amqqueue:list_by_type(rabbit_quorum_queue),"
+    " {ok, Members, {_, Node} = Leader} <- [ra:members(amqqueue:get_pid(Queue))], Node =:= node(),"
+    " [_ | _] = Others <- [Members -- [Leader]]]."
+)
 
 
 Done = subprocess.CompletedProcess[str]
@@ -140,6 +148,7 @@ def restart(seconds: int) -> None:
 
 
 def drain() -> None:
+    run("rabbitmqctl", "--silent", "eval", TRANSFER_LEADERS)
     try:
         drained = run("rabbitmq-upgrade", "--silent", "drain")
         if drained.returncode != 0:

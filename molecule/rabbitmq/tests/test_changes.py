@@ -3,9 +3,11 @@
 import itertools
 import re
 import ssl
+import time
 
 from cluster import MEMBERS, NODES, ask, converge, node, numbering, started, times, wait_until_healthy
 
+from bulkhead.operations.tiers.brokers import DRAIN
 from tests.scenario import only_long, wait_until
 
 HOME = "/var/lib/rabbitmq"
@@ -67,6 +69,21 @@ def test_change_causes_a_rolling_restart_and_an_emptied_broker_rejoins() -> None
         assert (cookie.mode, cookie.user) == (0o400, "rabbitmq")
     queue = ask("mq3", "queues/forge/forge.restarted")
     assert set(queue["members"]) == NODES  # the newcomer has its copy
+
+
+def test_drain_transfers_a_queue_leader_before_stopping_it() -> None:
+    with numbering("drained") as numbers:
+        wait_until_healthy()
+        leader = ask("mq1", "queues/forge/forge.drained")["leader"].removeprefix("rabbit@")
+        journal = f"journalctl --unit rabbitmq-server --since @{time.time():.0f} --grep forge.drained"
+        try:
+            node(leader).check_output(DRAIN)
+            numbers.go_on()
+            log = "".join(node(member).run(journal).stdout for member in MEMBERS)
+        finally:
+            node(leader).check_output("rabbitmq-upgrade revive")
+    assert "candidate -> leader" in log
+    assert "Leader monitor down" not in log
 
 
 def test_no_broker_restarts_while_another_is_down() -> None:
