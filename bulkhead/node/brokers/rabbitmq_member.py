@@ -44,11 +44,14 @@ START_SECONDS = 600  # the unit's minimum TimeoutStartSec
 STOP_SECONDS = 120
 # RabbitMQ's drain only stops the leaders of queues. The other replicas can then split the vote, and
 # publishers wait for seconds. A transfer has one candidate. If it fails, the drain still forces an election.
+# During an upgrade, older brokers may not vote for a newer one, so the candidate must have this version.
 TRANSFER_LEADERS = (
+    "Peers = [Peer || Peer <- nodes(),"
+    " rpc:call(Peer, rabbit_misc, version, [], 2000) =:= rabbit_misc:version()], "
     "[ra:transfer_leadership(Leader, lists:nth(rand:uniform(length(Others)), Others))"
     " || Queue <- rabbit_amqqueue:list_by_type(rabbit_quorum_queue),"
     " {ok, Members, {_, Node} = Leader} <- [ra:members(amqqueue:get_pid(Queue))], Node =:= node(),"
-    " [_ | _] = Others <- [Members -- [Leader]]]."
+    " [_ | _] = Others <- [[Member || {_, Peer} = Member <- Members, lists:member(Peer, Peers)]]]."
 )
 
 
