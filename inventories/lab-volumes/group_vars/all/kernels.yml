@@ -4,6 +4,5 @@ base_journal_megabytes: 100
 gunicorn_start_deadline_seconds: 180
 celery_start_deadline_seconds: 240
 repository_ssh_start_deadline_seconds: 240
-haproxy_check_timeout_seconds: 5
 # Fewer checks: each one costs a handshake, and for the SSH pool a process.
 haproxy_check_interval_seconds: 5
