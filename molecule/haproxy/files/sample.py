@@ -41,7 +41,7 @@ class Web(http.server.BaseHTTPRequestHandler):
     def do_OPTIONS(self) -> None:
         """Responds to HAProxy as Patroni does, without a body, which HAProxy would not read."""
         if (SWITCHES / "busy").exists():
-            time.sleep(2)  # the timeout of Patroni's query
+            time.sleep(2)  # the delay is the fault under test: Patroni waits this long for a busy PostgreSQL
         role = (SWITCHES / "role").read_text().strip() if (SWITCHES / "role").exists() else ""
         self.send_response(200 if self.path == PATRONI.get(role) else 503)
         self.end_headers()
