@@ -10,6 +10,7 @@ import pytest
 from bulkhead.node.brokers import rabbitmq_member
 
 CRITICAL = "rabbitmq-diagnostics check_if_node_is_quorum_critical"
+TRANSFER = f"rabbitmqctl eval {rabbitmq_member.TRANSFER_LEADERS}"
 DRAIN = "rabbitmq-upgrade drain"
 REVIVE = "rabbitmq-upgrade revive"
 RESTART = "systemctl restart rabbitmq-server.service"
@@ -59,7 +60,7 @@ class Host:
             return subprocess.CompletedProcess(command, 0, "LISTEN 0 128 *:5671 *:*\n" * self.open, "")
         if words.startswith("systemctl is-active"):
             return subprocess.CompletedProcess(command, 0, f"{self.active}\n", "")
-        if words in (DRAIN, REVIVE, RESTART, START, SUSPEND, CLOSE, RESUME, ENABLE):
+        if words in (TRANSFER, DRAIN, REVIVE, RESTART, START, SUSPEND, CLOSE, RESUME, ENABLE):
             self.done.append(words)
         if not code and words in (SUSPEND, RESUME):
             self.open = words == RESUME
@@ -84,7 +85,7 @@ def member(host: Host, monkeypatch: pytest.MonkeyPatch) -> Any:
 
 def test_a_restart_drains_restarts_and_revives(host: Host, member: Any) -> None:
     member.restart(0)
-    assert host.done == [DRAIN, RESTART, REVIVE]
+    assert host.done == [TRANSFER, DRAIN, RESTART, REVIVE]
 
 
 def test_stopped_broker_restarts_without_quorum_check(host: Host, member: Any) -> None:
@@ -108,11 +109,17 @@ def test_restart_is_refused_while_quorum_critical(host: Host, member: Any) -> No
     assert host.done == []
 
 
+def test_failed_leader_transfer_does_not_stop_a_restart(host: Host, member: Any) -> None:
+    host.refused = {TRANSFER}
+    member.restart(0)
+    assert host.done == [TRANSFER, DRAIN, RESTART, REVIVE]
+
+
 def test_failed_drain_is_reverted(host: Host, member: Any) -> None:
     host.refused = {DRAIN}
     with pytest.raises(member.Refusal, match="could not be drained"):
         member.restart(0)
-    assert host.done == [DRAIN, REVIVE]
+    assert host.done == [TRANSFER, DRAIN, REVIVE]
 
 
 def test_failed_start_is_an_error(host: Host, member: Any) -> None:
@@ -125,7 +132,7 @@ def test_failure_to_catch_up_is_an_error(host: Host, member: Any) -> None:
     host.refused = {"rabbitmq-upgrade await_online_quorum_plus_one --timeout 30"}
     with pytest.raises(member.FailedError, match="no spare replica"):
         member.restart(0)
-    assert host.done == [DRAIN, RESTART, REVIVE]
+    assert host.done == [TRANSFER, DRAIN, RESTART, REVIVE]
 
 
 def test_broker_without_quorum_rejects_clients(host: Host, member: Any) -> None:
@@ -221,7 +228,7 @@ def test_concurrent_restarts_both_abort(host: Host, member: Any) -> None:
     host.drained = {"rabbit@mq1", "rabbit@mq2"}
     with pytest.raises(member.Refusal, match="not the only drained member: rabbit@mq1, rabbit@mq2"):
         member.restart(0)
-    assert host.done == [DRAIN, REVIVE]
+    assert host.done == [TRANSFER, DRAIN, REVIVE]
 
 
 def test_interrupted_restart_revives_the_broker(
@@ -237,7 +244,7 @@ def test_interrupted_restart_revives_the_broker(
     monkeypatch.setattr(member, "status", status)
     with pytest.raises(SystemExit):
         member.restart(0)
-    assert host.done == [DRAIN, REVIVE]
+    assert host.done == [TRANSFER, DRAIN, REVIVE]
 
 
 def test_broken_pipe_is_ignored(host: Host, member: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -246,7 +253,7 @@ def test_broken_pipe_is_ignored(host: Host, member: Any, monkeypatch: pytest.Mon
 
     monkeypatch.setattr("builtins.print", nobody)
     member.restart(0)
-    assert host.done == [DRAIN, RESTART, REVIVE]
+    assert host.done == [TRANSFER, DRAIN, RESTART, REVIVE]
 
 
 def test_revive_starts_a_broker_and_puts_it_back(host: Host, member: Any) -> None:
