@@ -2,6 +2,7 @@
 
     rabbitmq-member status             this broker's view of the cluster, as JSON
     rabbitmq-member restart [--wait S] restart it without any queue losing quorum
+    rabbitmq-member drain              take it out of service before a restart of the host
     rabbitmq-member revive [--wait S]  bring back one that was stopped or left drained
     rabbitmq-member enable-flags       enable stable feature flags, if all members run one version
     rabbitmq-member watch              as a service: keep clients away while it has no quorum
@@ -137,20 +138,18 @@ def wait_for(condition: Callable[[], str], until: float, pause: float = 2) -> st
 
 
 def restart(seconds: int) -> None:
-    deadline = time.monotonic() + seconds
     if run("systemctl", "is-active", UNIT).stdout.strip() == "active":
         say("waiting until this broker can stop without loss of quorum")
-        reason = wait_for(missing, deadline)
-        if reason:
-            raise Refusal(f"the broker was not restarted: {reason}. Fix that, then try again.")
-        say("transferring queue leaders and closing client connections")
-        drain()
+        drain(seconds)
     say("restarting")
     run("systemctl", "daemon-reload")
     start("restart", seconds)
 
 
-def drain() -> None:
+def drain(seconds: int = 0) -> None:
+    if reason := wait_for(missing, time.monotonic() + seconds):
+        raise Refusal(f"the broker was not restarted: {reason}. Fix that, then try again.")
+    say("transferring queue leaders and closing client connections")
     run("rabbitmqctl", "--silent", "eval", TRANSFER_LEADERS)
     try:
         drained = run("rabbitmq-upgrade", "--silent", "drain")
@@ -251,6 +250,7 @@ def main(arguments: list[str]) -> int:
     )
     actions = parser.add_subparsers(dest="action", required=True)
     actions.add_parser("status")
+    actions.add_parser("drain")
     actions.add_parser("watch")
     actions.add_parser("enable-flags")
     for action in ("restart", "revive"):
@@ -262,6 +262,8 @@ def main(arguments: list[str]) -> int:
             signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped by a signal"))
             signal.signal(signal.SIGHUP, signal.SIG_IGN)
             restart(options.wait)
+        elif options.action == "drain":
+            drain()
         elif options.action == "revive":
             start("start", options.wait)
         elif options.action == "enable-flags":

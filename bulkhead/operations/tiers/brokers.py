@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Protocol
@@ -11,7 +10,7 @@ from bulkhead.cluster import rabbitmq
 from bulkhead.cluster.programs import REFUSED, Program
 from bulkhead.config.problem import listed
 from bulkhead.errors import HostError, RefusedError
-from bulkhead.node.brokers.rabbitmq_member import START_SECONDS, STOP_SECONDS, TRANSFER_LEADERS
+from bulkhead.node.brokers.rabbitmq_member import START_SECONDS, STOP_SECONDS
 from bulkhead.operations.facade import Facade
 from bulkhead.operations.tiers.base import Report, Service, wait_until_passes
 from bulkhead.status import facts
@@ -21,11 +20,6 @@ PROGRAM = Program("rabbitmq-member")
 WAIT_SECONDS = 180  # default of the role; the program waits twice, before and after the restart
 SETTLE_SECONDS = 60.0
 MAJORITY_OF_HOSTS = 3
-# Repeats the quorum check, because the state may have changed since the gate.
-DRAIN = (
-    "rabbitmq-diagnostics --silent check_if_node_is_quorum_critical && "
-    f"(rabbitmqctl --silent eval {shlex.quote(TRANSFER_LEADERS)}; rabbitmq-upgrade --silent drain)"
-)
 
 
 class Brokers(Protocol):
@@ -158,7 +152,7 @@ class RealBrokers(Facade):
     group = "brokers"
 
     def drain(self, host: str) -> None:
-        self.work(host, DRAIN, 2 * WAIT_SECONDS)
+        self.work(host, PROGRAM.command("drain"), 2 * WAIT_SECONDS)
 
     def restart(self, host: str) -> None:
         self._member(host, "restart")

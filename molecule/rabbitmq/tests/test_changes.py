@@ -7,7 +7,7 @@ import time
 
 from cluster import MEMBERS, NODES, ask, converge, node, numbering, started, times, wait_until_healthy
 
-from bulkhead.operations.tiers.brokers import DRAIN
+from bulkhead.operations.tiers.brokers import PROGRAM
 from tests.scenario import only_long, wait_until
 
 HOME = "/var/lib/rabbitmq"
@@ -77,7 +77,7 @@ def test_drain_transfers_a_queue_leader_before_stopping_it() -> None:
         leader = ask("mq1", "queues/forge/forge.drained")["leader"].removeprefix("rabbit@")
         journal = f"journalctl --unit rabbitmq-server --since @{time.time():.0f} --grep forge.drained"
         try:
-            node(leader).check_output(DRAIN)
+            node(leader).check_output(PROGRAM.command("drain"))
             numbers.go_on()
             log = "".join(node(member).run(journal).stdout for member in MEMBERS)
         finally:
@@ -91,7 +91,7 @@ def test_no_broker_restarts_while_another_is_down() -> None:
     before = started()
     node("mq2").check_output("systemctl stop rabbitmq-server")
     try:
-        run = node("mq1").run("/usr/local/lib/bulkhead/rabbitmq-member restart --wait 1")
+        run = node("mq1").run(PROGRAM.command("restart", "--wait", 1))
     finally:
         node("mq2").check_output("systemctl start rabbitmq-server")
     assert run.rc == 3

@@ -109,6 +109,17 @@ def test_restart_is_refused_while_quorum_critical(host: Host, member: Any) -> No
     assert host.done == []
 
 
+def test_drain_leaves_the_broker_out_of_service(host: Host, member: Any) -> None:
+    assert member.main(["drain"]) == 0
+    assert host.done == [TRANSFER, DRAIN]
+
+
+def test_drain_is_refused_while_quorum_critical(host: Host, member: Any) -> None:
+    host.refused = {CRITICAL}
+    assert member.main(["drain"]) == 3
+    assert host.done == []
+
+
 def test_failed_leader_transfer_does_not_stop_a_restart(host: Host, member: Any) -> None:
     host.refused = {TRANSFER}
     member.restart(0)
