@@ -101,6 +101,11 @@ def test_status_only_says_that_a_converge_is_due() -> None:
     assert len(report["findings"]) == 1, json.dumps(report["findings"], indent=2)
 
 
+def test_broker_can_be_patched_before_the_converge(stored: Stored) -> None:
+    with requests_succeed(stored.forge.public):
+        assert "Done: mq1." in bulkhead("patch", "mq1", "--reboot", "--yes")
+
+
 def test_upgrade_fails_no_request(stored: Stored) -> None:
     """Follows the changelog's steps."""
     with requests_succeed(stored.forge.public):
