@@ -26,17 +26,19 @@ import argparse
 import contextlib
 import itertools
 import json
+import re
 import signal
-import socket
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable
+from pathlib import Path
 from typing import Any
 
 from bulkhead.node.errors import Refusal
 
 UNIT = "rabbitmq-server.service"
+ENVIRONMENT = Path("/etc/rabbitmq/rabbitmq-env.conf")
 ATTEND_SECONDS = 60  # for a broker that is busy after a membership change
 # What cluster_status calls a member that was not drained.
 IN_SERVICE = "not under maintenance"
@@ -181,8 +183,16 @@ def start(how: str, seconds: int) -> None:
     say("done")
 
 
+def node_name() -> str:
+    """This broker's name. It comes from the inventory, and rarely matches the hostname."""
+    setting = re.search(r"^NODENAME=(\S+)", ENVIRONMENT.read_text(), re.MULTILINE)
+    if setting is None:
+        raise FailedError(f"{ENVIRONMENT} does not set NODENAME. Run `bulkhead converge brokers`.")
+    return setting[1]
+
+
 def is_drained(seen: dict[str, Any]) -> bool:
-    return f"rabbit@{socket.gethostname()}" in seen["drained"]
+    return node_name() in seen["drained"]
 
 
 def is_open() -> bool:

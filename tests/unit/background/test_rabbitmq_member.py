@@ -3,6 +3,7 @@
 import itertools
 import json
 import subprocess
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -73,9 +74,11 @@ def host() -> Host:
 
 
 @pytest.fixture
-def member(host: Host, monkeypatch: pytest.MonkeyPatch) -> Any:
+def member(host: Host, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Any:
     module: Any = rabbitmq_member
-    monkeypatch.setattr(module.socket, "gethostname", lambda: "mq1")
+    environment = tmp_path / "rabbitmq-env.conf"
+    environment.write_text("# Ansible managed\nNODENAME=rabbit@mq1\n")  # not this machine's hostname
+    monkeypatch.setattr(module, "ENVIRONMENT", environment)
     monkeypatch.setattr(module, "run", host.run)
     clock = itertools.count()
     monkeypatch.setattr(module.time, "monotonic", lambda: float(next(clock)))
