@@ -24,10 +24,13 @@ from bulkhead.cli import (
     volume_backups,
 )
 from bulkhead.cli import operations as on
+from bulkhead.cli.options import make_fab_strict
 
 # Most objects are modules, which live until exit. Scanning them takes a tenth of a short command's time.
 gc.freeze()
 atexit.register(gc.freeze)
+
+make_fab_strict()  # here, so that it also covers an operator's own fabfile
 
 volumes = Collection(
     "volumes", on.evacuate, on.confirm, volume_backups.backup, volume_backups.restore, volume_backups.drill

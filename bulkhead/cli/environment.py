@@ -14,10 +14,17 @@ from bulkhead.terminal import screen
 
 PIN = "bulkhead.toml"
 WITHOUT = ("new", "inspect", "up", "down")  # commands that need no environment
+# Commands that ignore the environment, with the names that they accept for it.
+FIXED = {"new": (), "app.inspect": (), "lab.up": (places.LAB,), "lab.down": (places.LAB,)}
 
 
 def choose(name: str | None, commands: Sequence[str]) -> None:
     """Sets ANSIBLE_INVENTORY for the library and Ansible. Without `name`, an existing value is kept."""
+    for command in commands:
+        if name is not None and command in FIXED and name not in FIXED[command]:
+            raise SettingsError(
+                f"{command} does not work on the environment {name!r}.", hint="Omit --environment."
+            )
     if set(commands) <= set(WITHOUT):
         return
     project = places.project()

@@ -9,12 +9,12 @@ from typing import Any
 
 from invoke.exceptions import Exit, ParseError
 from invoke.parser.argument import Argument
-from invoke.program import Program
 
 from bulkhead import __version__
 from bulkhead.cli import COMMANDS, namespace
 from bulkhead.cli.environment import choose
 from bulkhead.cli.help import command_help, usage
+from bulkhead.cli.options import StrictProgram, unknown_option
 from bulkhead.errors import Error, SettingsError
 
 USAGE = """\
@@ -36,12 +36,12 @@ def with_one_operand(words: Sequence[str]) -> list[str]:
         return [*words]
     index = words.index(RUN) + 1
     while index < len(words) and words[index].startswith("-"):
-        index += 2 if words[index] == "--host" else 1
+        index += 2 if words[index] in ("--host", "--environment") else 1
     command = words[index:]
     return [*words[:index], *([shlex.join(command)] if len(command) > 1 else command)]
 
 
-class Bulkhead(Program):
+class Bulkhead(StrictProgram):
     def core_args(self) -> list[Any]:
         environment = Argument(names=("environment",), help="Directory below inventories/ of this project.")
         return [*super().core_args(), environment]
@@ -74,6 +74,7 @@ class Bulkhead(Program):
         unknown = message.removeprefix("No idea what '").removesuffix("' is!")
         if unknown == message:
             return message
+        unknown = (error.context and unknown_option(error.context)) or unknown
         similar = difflib.get_close_matches(unknown, namespace.task_names, n=1)
         hint = f"Did you mean `bulkhead {similar[0]}`?" if similar else "`bulkhead` lists the commands."
         return f"There is no command or option {unknown!r}.\n  {hint}"

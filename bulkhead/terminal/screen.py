@@ -28,8 +28,8 @@ DRY_RUN = "Show the plan and change nothing."
 WITHOUT_LOCK = "Run without the environment's lock, giving a reason. Only while etcd is down."
 
 
-# Commands in printed hints. The lab has its own, and `new` has no environment.
-_COMMAND = re.compile(r"\bbulkhead (?!lab\.|new\b|--)(?=[a-z]+(?:\.[a-z]+)?\b)")
+# Commands in printed hints. The lab has its own, and `new` and `app.inspect` have no environment.
+_COMMAND = re.compile(r"\bbulkhead (?!lab\.|new\b|app\.inspect|--)(?=[a-z]+(?:\.[a-z]+)?\b)")
 _environment: str | None = None
 
 

@@ -45,6 +45,8 @@ def operate(inventory: Inventory, connections: Connections, wish: DrillRequest) 
         raise SettingsError(
             f"There is no drill {wish.what!r}.", hint=f"Drills: {', '.join(FAULTS)}; and {HEAL}."
         )
+    if wish.what == HEAL and (rate or seconds):
+        raise SettingsError(f"{HEAL} takes neither --rate nor --duration.", hint="Omit them.")
     require_vips(
         inventory, "Drills test their failover. To test the loss of a host, stop it: docs/load-balancers.md"
     )
