@@ -99,5 +99,5 @@ lock: env ## Lock the dependencies of pyproject.toml in requirements.txt
 
 .PHONY: clean
 clean: down ## Remove the lab, its images and the Python environments
-	@podman images --quiet --filter reference='localhost/bulkhead-*' | sort -u | xargs --no-run-if-empty podman rmi --force
+	@unset CONTAINERS_CONF; podman images --quiet --filter reference='localhost/bulkhead-*' | sort -u | xargs --no-run-if-empty podman rmi --force
 	rm -rf .venv .venv-forge .molecule .ansible

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import http.client
 import os
+import shlex
 import ssl
 import sys
 import time
@@ -66,12 +67,14 @@ def write_environment(inventory: Inventory, state: Path) -> None:
     """Writes `env` and `ca.crt` to the state directory. They exist even if the first deploy fails."""
     secrets = yaml.safe_load((state / "inventory/group_vars/all/secrets.yml").read_text())
     (state / "ca.crt").write_text(secrets["pki_ca_certificate"])
-    (state / "env").write_text(
-        f"export BULKHEAD_URL={url(inventory.public_addresses[0])}\n"
-        f"export BULKHEAD_CA={state / 'ca.crt'}\n"
-        f"export BULKHEAD_SSH_CONFIG={state / 'ssh_config'}\n"
-        f"export CONTAINERS_CONF={state / 'containers.conf'}\n"  # without it podman has another network
-    )
+    variables = {
+        "BULKHEAD_URL": url(inventory.public_addresses[0]),
+        "BULKHEAD_CA": state / "ca.crt",
+        "BULKHEAD_SSH_CONFIG": state / "ssh_config",
+        "CONTAINERS_CONF": state / "containers.conf",  # without it podman has another network
+    }
+    lines = (f"export {name}={shlex.quote(str(value))}\n" for name, value in variables.items())
+    (state / "env").write_text("".join(lines))
 
 
 def verify(inventory: Inventory, state: Path) -> None:

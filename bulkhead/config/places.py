@@ -39,6 +39,7 @@ def source(name: str) -> Path:
 
 LAB = "lab"
 LAB_LAYOUT = "layout"  # in the lab's state: the environment of a lab with a custom set of hosts
+NO_HOSTS = "---\n# Ansible reads group_vars only beside a file like this.\nall:\n  hosts: {}\n"
 
 
 def environments() -> list[Path]:
@@ -86,8 +87,22 @@ def lab_sources(state: Path) -> list[Path]:
     hosts = FILES / "inventories" / LAB if is_usual else state / LAB_LAYOUT
     # Only the full lab of a checkout runs the forge.
     example = [] if is_usual and not INSTALLED else [FILES / "examples/hello/inventory"]
-    own = [directory for directory in [own_lab()] if directory and (directory / "hosts.yml").is_file()]
-    return [general, hosts, *(shared or example), *own, state / "inventory"]
+    own = own_lab()
+    if own:
+        _add_hosts_file(own)
+    return [general, hosts, *(shared or example), *filter(None, [own]), state / "inventory"]
+
+
+def _add_hosts_file(directory: Path) -> None:
+    file = directory / "hosts.yml"
+    try:
+        if not file.exists():
+            file.write_text(NO_HOSTS)
+    except OSError as error:
+        raise SettingsError(
+            f"Cannot write {file} ({error.strerror}). Without it, Ansible ignores the variables beside it.",
+            hint="Fix the directory's owner or permissions.",
+        ) from None
 
 
 def own_lab() -> Path | None:

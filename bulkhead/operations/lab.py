@@ -15,6 +15,7 @@ from bulkhead.config.places import (
     INSTALLED,
     LAB,
     LAB_LAYOUT,
+    NO_HOSTS,
     ansible_environment,
     lab_sources,
     project,
@@ -28,7 +29,6 @@ GENERAL_SETTINGS = ("all/lab.yml", "all/drills.yml", "load_balancers/*", "monito
 VIP_OWNERS = {"lb1", "lb2"}  # in inventories/lab
 HOST_MEGABYTES = 4096
 LIGHT_SETTINGS = "inventory/group_vars/all/light.yml"  # in the lab's state
-NO_HOSTS = "---\n# Ansible reads group_vars only beside a file like this.\nall:\n  hosts: {}\n"
 
 
 def run(action: str, *, volumes: bool = False, hosts: str | None = None) -> int:
@@ -62,8 +62,6 @@ def choose_hosts(state: Path, count: int | None, *, volumes: bool = False) -> No
     """Writes the environment that replaces Bulkhead's inventories/lab, unless the lab has those hosts.
     An existing lab keeps its hosts, and only a light one can get more."""
     directory, own = state / LAB_LAYOUT, places.own_lab()
-    if own and not (own / "hosts.yml").exists():
-        (own / "hosts.yml").write_text(NO_HOSTS)
     own_hosts = _hosts_in(own) if own else set()
     if count and own_hosts:
         raise SettingsError(

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bulkhead.config.inventory import Inventory, VirtualAddress
+from bulkhead.errors import SettingsError
 from bulkhead.node.application import health
 
 ANSWER_TIMEOUT_SECONDS = 3.0
@@ -77,12 +78,26 @@ def has_ready_path(inventory: Inventory) -> bool:
 def client_context(inventory: Inventory, ca_directory: str | None = None) -> ssl.SSLContext:
     """Trusts the system's CAs, a private ACME CA, and the cluster's CA or the one that BULKHEAD_CA names."""
     context = ssl.create_default_context(capath=ca_directory)
-    file = os.environ.get("BULKHEAD_CA")
-    authority = Path(file).read_text() if file else inventory.variables.get("pki_ca_certificate")
+    authority = _chosen_ca() or inventory.variables.get("pki_ca_certificate")
     for roots in (authority, inventory.variables.get("acme_ca_certificate")):
         if isinstance(roots, str) and "BEGIN CERTIFICATE" in roots:
             context.load_verify_locations(cadata=roots)
     return context
+
+
+def _chosen_ca() -> str | None:
+    """The certificate that BULKHEAD_CA names, unless `.lab/env` set it for curl. The shell keeps that
+    variable for other clusters too, and a lab's CA is in its inventory."""
+    file = os.environ.get("BULKHEAD_CA")
+    if not file or Path(file).parent.name == ".lab":
+        return None
+    try:
+        return Path(file).read_text()
+    except OSError as error:
+        raise SettingsError(
+            f"Cannot read {file}, which BULKHEAD_CA names ({error.strerror}).",
+            hint="Correct the variable, or run `unset BULKHEAD_CA`.",
+        ) from None
 
 
 class Connection(http.client.HTTPSConnection):

@@ -107,7 +107,9 @@ class Outside:
 @pytest.fixture(scope="session")
 def outside(inventory: Inventory, public_addresses: list[VirtualAddress]) -> Outside:
     names = inventory.variables.get("public_names") or []
-    url = urlsplit(os.environ.get("BULKHEAD_URL") or f"https://{public_addresses[0].address}")
+    url = urlsplit(os.environ.get("BULKHEAD_URL", ""))
+    if not url.hostname or url.hostname.startswith("198.18."):  # from .lab/env, maybe of another cluster
+        url = urlsplit(f"https://{public_addresses[0].address}")
     address = str(url.hostname)
     return Outside(address, url.port or 443, str(names[0]) if names else address, client_context(inventory))
 

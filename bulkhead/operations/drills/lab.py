@@ -34,9 +34,9 @@ class Nodes:
         name, state = inventory.variables.get("lab_name"), inventory.variables.get("lab_state")
         if not isinstance(name, str) or not isinstance(state, str):
             return None
-        # The same podman settings as in scripts/with-environment.
+        # The same podman settings as in scripts/with-environment. The shell may have another lab's.
         settings = Path(state) / "containers.conf"
-        return cls(name, {"CONTAINERS_CONF": str(settings), **os.environ})
+        return cls(name, {**os.environ, "CONTAINERS_CONF": str(settings)})
 
     @property
     def was_touched(self) -> bool:

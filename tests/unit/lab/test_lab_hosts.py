@@ -91,8 +91,8 @@ def test_projects_hosts_replace_the_usual_ones(state: Path) -> None:
 
 @pytest.mark.parametrize("count", [None, 3])
 def test_projects_variables_apply_without_own_hosts(state: Path, count: int | None) -> None:
+    lab.choose_hosts(state, count)  # the file is created after lab.up
     write(state.parent / "inventories/lab/group_vars/all/own.yml", "deploy_least_requests: 7")
-    lab.choose_hosts(state, count)
     assert inventory_files.variable(lab_sources(state), "deploy_least_requests") == 7
     assert len(groups(state)["databases"]) == 3
 
