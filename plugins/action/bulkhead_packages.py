@@ -1,7 +1,8 @@
 """Installs missing Debian packages. Checks with dpkg first, because apt needs about a second of CPU for each
 role and host to find nothing to do. A run asks dpkg once for each host, and again if a package is missing.
 
-Never upgrades installed packages, like `state: present`.
+Never upgrades installed packages, like `state: present`. A fresh host may lack python3-apt or a package index,
+which Ansible's module needs. A dry run then lists the missing packages without asking apt.
 
     name         one package or a list
     policy_rc_d  exit code of policy-rc.d during the installation: 101 keeps services from starting
@@ -25,6 +26,13 @@ INSTALLED = "installed"
 # If the installation fails (no index yet, or outdated versions), a new index is fetched.
 DAY_SECONDS = 86_400
 
+# The module would install it too, but always updates the index first, and then fails under Mitogen.
+BINDINGS = "python3-apt"
+_INSTALL = f"apt-get install -qq --no-install-recommends -o DPkg::Lock::Timeout=60 {BINDINGS}"
+INSTALL_BINDINGS = (
+    f"export DEBIAN_FRONTEND=noninteractive; {_INSTALL} || {{ apt-get update -qq; {_INSTALL}; }}"
+)
+
 
 class ActionModule(ActionBase):
     _requires_connection = True
@@ -45,6 +53,13 @@ class ActionModule(ActionBase):
             record.write_text("\n".join(installed))
             return {**result, "changed": False}
         record.unlink(missing_ok=True)  # apt may remove others
+        missing = sorted(set(names) - installed)
+        if self._task.check_mode and not (BINDINGS in installed and self._has_index()):
+            return {**result, "changed": True, "diff": {"prepared": f"Install: {' '.join(missing)}"}}
+        if BINDINGS not in installed:
+            self._install_bindings()
+            if missing == [BINDINGS]:
+                return {**result, "changed": True}
         arguments = {"install_recommends": False, "update_cache": True, **self._task.args}
         for valid_seconds in (DAY_SECONDS, 0):
             apt_result = self._execute_module(
@@ -56,6 +71,17 @@ class ActionModule(ActionBase):
                 break
         result.update(apt_result)
         return result
+
+    def _has_index(self) -> bool:
+        query = ["apt-get", "indextargets", "--format", "$(FILENAME)", "Created-By: Packages"]
+        return bool(self._low_level_execute_command(shlex.join(query))["stdout_lines"])
+
+    def _install_bindings(self) -> None:
+        process = self._low_level_execute_command(shlex.join(["sh", "-c", INSTALL_BINDINGS]))
+        if process["rc"] != 0:
+            raise AnsibleActionFail(
+                f"apt cannot install {BINDINGS}: {process['stderr'] or process['stdout']}"
+            )
 
     def _record(self, task_vars: Mapping[str, Any]) -> Path:
         """The file with the host's packages. Ansible removes it at the end of the run."""

@@ -25,7 +25,12 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Any:
     monkeypatch.setattr(plugin.constants, "DEFAULT_LOCAL_TMP", str(tmp_path))
 
     def go(
-        dpkg_lines: list[str], fails: int = 0, host: str = "lb1", **arguments: Any
+        dpkg_lines: list[str],
+        fails: int = 0,
+        host: str = "lb1",
+        check_mode: bool = False,
+        has_index: bool = True,
+        **arguments: Any,
     ) -> tuple[Any, list[Any]]:
         given: list[dict[str, Any]] = []
 
@@ -34,11 +39,16 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Any:
             given.append(module_args)
             return {"failed": True, "msg": "no such package"} if len(given) <= fails else {"changed": True}
 
+        def shell(_: Any, command: str) -> dict[str, Any]:
+            assert not (check_mode and "apt-get install" in command)
+            lines = ["Packages"] * has_index if "indextargets" in command else dpkg_lines
+            return {"rc": 0, "stdout_lines": lines}
+
         monkeypatch.setattr(ActionBase, "run", lambda *_: {})
         monkeypatch.setattr(ActionBase, "_execute_module", execute)
-        monkeypatch.setattr(ActionBase, "_low_level_execute_command", lambda *_: {"stdout_lines": dpkg_lines})
+        monkeypatch.setattr(ActionBase, "_low_level_execute_command", shell)
         action = plugin.ActionModule.__new__(plugin.ActionModule)
-        action._task = SimpleNamespace(args=arguments, delegate_to=None)
+        action._task = SimpleNamespace(args=arguments, delegate_to=None, check_mode=check_mode)
         return action.run(task_vars={"inventory_hostname": host}), given
 
     return go
@@ -82,6 +92,19 @@ def test_failure_with_a_fresh_index_is_final(run: Any) -> None:
     result, given = run([], fails=2, name="haproxy")
     assert len(given) == 2
     assert result["failed"]
+
+
+@pytest.mark.parametrize(("dpkg_lines", "has_index"), [([], True), (["installed python3-apt"], False)])
+def test_dry_run_on_a_fresh_host_lists_packages_without_apt(
+    run: Any, dpkg_lines: list[str], has_index: bool
+) -> None:
+    result, given = run(dpkg_lines, check_mode=True, has_index=has_index, name="haproxy")
+    assert (result["changed"], given) == (True, [])
+    assert "haproxy" in result["diff"]["prepared"]
+
+
+def test_dry_run_asks_apt_where_it_can(run: Any) -> None:
+    assert run(["installed python3-apt"], fails=2, check_mode=True, name="haprxy")[0]["failed"]
 
 
 @pytest.mark.parametrize("name", [None, [], [7]])
