@@ -218,7 +218,7 @@
     # checks, and the load balancers close every database connection.
     lab_tier_cpu_shares: "{{ 4096 if 'databases' in group_names else 2048 if 'app_servers' in group_names else 1024 }}"
     # Not the inventory name: on a rented server, the provider has chosen the hostname.
-    lab_hostname: "debian-4gb-dc1-{{ ansible_host.split('.') | last }}"
+    lab_provider_hostname: "debian-4gb-dc1-{{ ansible_host.split('.') | last }}"
     # Stable across restarts, as on a real host. Otherwise neighbours would use the old MAC address for a while.
     lab_mac: "{{ '02:42:%02x:%02x:%02x:%02x' | format(*(ansible_host.split('.') | map('int'))) }}"
   tasks:
@@ -230,7 +230,8 @@
       ansible.builtin.command:
         argv: >-
           {{
-            ['podman', 'create', '--name=' ~ lab_container, '--hostname=' ~ lab_hostname,
+            ['podman', 'create', '--name=' ~ lab_container,
+             '--hostname=' ~ lab_hostname | default(lab_provider_hostname),
              '--label=bulkhead.state=' ~ lab_state,
              '--network=' ~ hostvars['localhost'].lab_network_name,
              '--ip=' ~ ansible_host, '--mac-address=' ~ lab_mac, '--no-hosts',

@@ -16,12 +16,11 @@
         key: "{{ lookup('ansible.builtin.file', lab_state ~ '/ssh_key.pub') }}"
 
     - name: Take a package away
-      ansible.builtin.apt:
-        name: curl
-        state: absent
+      ansible.builtin.command:
+        cmd: dpkg --remove curl
+        removes: /usr/bin/curl
 
     - name: Use chrony
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: chrony
-        install_recommends: false
       when: inventory_hostname == 'base2'

@@ -10,11 +10,8 @@
   hosts: brokers
   tasks:
     - name: Install RabbitMQ
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: [rabbitmq-server, curl]
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400
 
     - name: Let it read the node's key
       ansible.builtin.user:
@@ -61,11 +58,8 @@
   hosts: databases
   tasks:
     - name: Install PostgreSQL
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: [postgresql, python3-psycopg2, curl]
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400
 
     - name: Let it read the node's key
       ansible.builtin.user:

@@ -12,10 +12,8 @@
       elastic: [198.18.33.101]
   tasks:
     - name: Install moto, its server's packages and nftables
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: [python3-moto, python3-flask, python3-flask-cors, nftables]
-        install_recommends: false
-        update_cache: true
 
     - name: Write the network's program
       ansible.builtin.copy:
@@ -108,7 +106,7 @@
             [Service]
             Type=notify
             NotifyAccess=all
-            ExecStart=/usr/local/bin/stand-in
+            ExecStart=/usr/local/bin/stand-in {{ inventory_hostname }}
             [Install]
             WantedBy=multi-user.target
         - name: through-vpc.service

@@ -5,11 +5,8 @@
   gather_facts: false
   tasks:
     - name: Install PostgreSQL 15
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: [postgresql-15, python3-psycopg2]
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400
 
     - name: Let the network log in
       ansible.builtin.copy:

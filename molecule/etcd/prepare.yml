@@ -4,8 +4,5 @@
   hosts: all
   tasks:
     - name: Install curl
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: curl
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400

@@ -26,7 +26,7 @@
           - path: /etc/systemd/system/haproxy.service
             content: |
               [Service]
-              ExecStart=/usr/local/bin/stand-in
+              ExecStart=/usr/local/bin/stand-in {{ inventory_hostname }}
               [Install]
               WantedBy=multi-user.target
             mode: "0644"

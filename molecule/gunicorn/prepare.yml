@@ -3,11 +3,8 @@
   hosts: builder1
   tasks:
     - name: Install HAProxy and curl
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: [haproxy, curl]
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400
 
     - name: Configure HAProxy
       ansible.builtin.copy:

@@ -18,7 +18,7 @@
           [Service]
           Type=notify
           NotifyAccess=all
-          ExecStart=/usr/local/bin/stand-in
+          ExecStart=/usr/local/bin/stand-in {{ inventory_hostname }}
           [Install]
           WantedBy=multi-user.target
         mode: "0644"

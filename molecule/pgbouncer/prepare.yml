@@ -16,8 +16,5 @@
       changed_when: true
 
     - name: Install psycopg 3
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: python3-psycopg
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400

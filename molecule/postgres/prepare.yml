@@ -4,10 +4,8 @@
   hosts: app_servers
   tasks:
     - name: Install a PostgreSQL client
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: python3-psycopg2
-        install_recommends: false
-        cache_valid_time: 86400
 
     - name: Install the program that numbers rows
       ansible.builtin.copy:
@@ -22,7 +20,5 @@
   tasks:
     # Stands in for the role base: the tests need curl.
     - name: Install curl
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: curl
-        install_recommends: false
-        cache_valid_time: 86400

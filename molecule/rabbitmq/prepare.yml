@@ -17,22 +17,16 @@
   tasks:
     # curl is for the tests; nftables partitions a broker from the others.
     - name: Install what the tests use
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: [curl, nftables]
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400
 
 - name: Prepare a client
   hosts: workers
   tasks:
     # python3-amqp is the library that Celery publishes with. The others repack a release of RabbitMQ.
     - name: Install an AMQP client
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: [python3-amqp, xz-utils, zstd]
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400
 
     - name: Install the program that numbers messages
       ansible.builtin.copy:

@@ -10,11 +10,8 @@
   hosts: databases
   tasks:
     - name: Install PostgreSQL and the clients
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: [postgresql, python3-psycopg2, git, mercurial, openssh-client, curl]
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400
 
     - name: Let it read the node's key
       ansible.builtin.user:

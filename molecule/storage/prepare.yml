@@ -12,8 +12,5 @@
   hosts: databases
   tasks:
     - name: Install them
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: [git, mercurial, openssh-client, curl]
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400

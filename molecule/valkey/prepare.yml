@@ -20,8 +20,5 @@
   gather_facts: false
   tasks:
     - name: Install the library that Django's cache uses
-      ansible.builtin.apt:
+      bulkhead_packages:
         name: python3-redis
-        install_recommends: false
-        update_cache: true
-        cache_valid_time: 86400

@@ -1,7 +1,7 @@
 ---
 all:
   hosts:
-    base1: {ansible_host: 198.18.10.11}
+    base1: {ansible_host: 198.18.10.11, lab_hostname: base1} # as on AWS
     base2: {ansible_host: 198.18.10.12}
   vars:
     lab_name: bulkhead-base

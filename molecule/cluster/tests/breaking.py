@@ -61,7 +61,7 @@ def require_nothing_lost(load: Load) -> None:
         return
     moment = load.losses[0].at
     command = (
-        "journalctl --utc --quiet --output=short-precise"
+        "journalctl --utc --quiet --no-hostname --output=short-precise"
         f" --since=@{moment - 3:.0f} --until=@{moment + 3:.0f}"
         # Skip successful requests and logins, which are most of a journal.
         """ | grep -vE '"level": "info"|"event": "|sshd|sudo|systemd-logind|session-.*scope'"""
@@ -70,7 +70,7 @@ def require_nothing_lost(load: Load) -> None:
     with Connections() as fresh:
         journals = fresh.each(
             environment().everyone.values(),
-            lambda host: fresh.run(host, command, check=False).stdout,
+            lambda host: f"{host.name}:\n{fresh.run(host, command, check=False).stdout}",
             timeout_seconds=30,  # a host that was broken on purpose may never respond
         )
     lines = [load.told, "nodes, 3 s before and after the first loss:", *map(str, journals.values())]
