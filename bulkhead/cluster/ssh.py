@@ -20,6 +20,7 @@ from fabric import Config, Connection
 from paramiko.agent import AgentSSH
 
 from bulkhead.cluster.known_hosts import Record, records_of, why_not_certified
+from bulkhead.cluster.ssh_retry import reports_drop, retry_dropped
 from bulkhead.cluster.ssh_settings import Route, near, route_to, ssh_command
 from bulkhead.config.inventory import Host
 from bulkhead.errors import UnreachableError, UntrustedHostError
@@ -36,8 +37,18 @@ PROXY_START_SECONDS = 3.0
 IDLE_POLL_SECONDS = 1.0
 
 
+class DroppedError(UnreachableError):
+    """The host or a jump host accepted the connection, and closed it before the SSH banner."""
+
+
 def connect(host: Host, *, timeout_seconds: float = CONNECT_TIMEOUT_SECONDS) -> Connection:
     """Opens a connection to a host whose key is on record."""
+    return retry_dropped(
+        lambda: _connect(host, timeout_seconds), lambda error: isinstance(error, DroppedError)
+    )
+
+
+def _connect(host: Host, timeout_seconds: float) -> Connection:
     route = route_to(host)
     login = _Login(route)
     connection = Connection(
@@ -84,7 +95,16 @@ def connect(host: Host, *, timeout_seconds: float = CONNECT_TIMEOUT_SECONDS) -> 
             hint=f"Try it: `{ssh_command(host)}`.",
         ) from None
     except (paramiko.SSHException, OSError, EOFError, ValueError) as error:
-        reason = (proxy.last_words() if proxy is not None else "") or words_of(error)
+        proxy_error = proxy.last_words() if proxy is not None else ""
+        if _closed_before_banner(connection, error) and (not proxy_error or reports_drop(proxy_error)):
+            connection.client.close()
+            raise DroppedError(
+                host.name,
+                f"no SSH session with {route.address}:{route.port} "
+                f"({proxy_error or 'closed before the SSH banner'}).",
+                hint=f"sshd may be at its limit, MaxStartups. Try it: `{ssh_command(host)}`.",
+            ) from None
+        reason = proxy_error or words_of(error)
         failure = UntrustedHostError if "Host key verification failed" in reason else UnreachableError
         raise failure(
             host.name,
@@ -92,6 +112,13 @@ def connect(host: Host, *, timeout_seconds: float = CONNECT_TIMEOUT_SECONDS) -> 
             hint=f"Try it: `{ssh_command(host)}`.",
         ) from None
     return connection
+
+
+def _closed_before_banner(connection: Connection, error: BaseException) -> bool:
+    transport = connection.client.get_transport()
+    # paramiko raises the same error for a timeout, which is not worth repeating.
+    is_closed = any(isinstance(cause, EOFError | ConnectionError) for cause in (error, error.__context__))
+    return is_closed and transport is not None and not transport.remote_version
 
 
 _starting = threading.Semaphore(PROXIES_AT_ONCE)

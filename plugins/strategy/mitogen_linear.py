@@ -31,6 +31,8 @@ from ansible.vars import manager
 from ansible_mitogen.mixins import ActionModuleMixin
 from jinja2.environment import TemplateExpression
 
+from bulkhead.cluster.ssh_retry import reports_drop, retry_dropped
+
 DOCUMENTATION = """
     name: mitogen_linear
     short_description: Mitogen's linear strategy, free to use every processor
@@ -153,6 +155,17 @@ def _reset(self, reset=Connection.reset):
         reset(self)
     finally:
         self.resets = False
+
+
+def connect_again():
+    """Mitogen gives a host up if sshd drops one connection, and ignores Ansible's `retries` for SSH. This is
+    a bug fix, not an optimization."""
+    connect = Connection._connect_stack
+
+    def retrying(self, stack):
+        retry_dropped(lambda: connect(self, stack), lambda error: reports_drop(str(error)))
+
+    Connection._connect_stack = retrying
 
 
 class NeedsProcessError(BaseException):
@@ -316,6 +329,7 @@ PATCHES = (
     compile_once,
     bytecode,
     one_python,
+    connect_again,
     group_vars_once,
     templates_once,
     fewer_processes,

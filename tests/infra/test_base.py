@@ -2,6 +2,8 @@
 
 import testinfra.host
 
+from bulkhead.cluster.connections import PARALLEL_HOSTS
+
 testinfra_hosts = ["ansible://all"]
 
 
@@ -16,6 +18,11 @@ def test_sshd_accepts_only_keys_and_refuses_root(host: testinfra.host.Host) -> N
     assert "passwordauthentication no" in effective
     assert "kbdinteractiveauthentication no" in effective
     assert "permitrootlogin no" in effective
+
+
+def test_one_address_cannot_fill_the_login_queue_of_sshd(host: testinfra.host.Host) -> None:
+    settings = dict(line.split(maxsplit=1) for line in host.check_output("sshd -T").splitlines())
+    assert PARALLEL_HOSTS < int(settings["persourcemaxstartups"]) < int(settings["maxstartups"].split(":")[0])
 
 
 def test_the_journal_is_kept_and_bounded(host: testinfra.host.Host) -> None:

@@ -1,9 +1,12 @@
 """Hosts behind real OpenSSH servers on loopback, jump hosts included: reached as ssh itself reaches them."""
 
+import contextlib
 import getpass
+import json
 import os
 import socket
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -11,8 +14,11 @@ from pathlib import Path
 
 import pytest
 
+from bulkhead.cluster import ssh, ssh_retry
 from bulkhead.cluster.connections import PARALLEL_HOSTS, Connections
+from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
+from bulkhead.config.places import FILES
 from bulkhead.errors import UnreachableError, UntrustedHostError
 
 pytestmark = pytest.mark.real_programs
@@ -157,6 +163,82 @@ def test_many_hosts_at_once_do_not_flood_their_jump_host(start: Start, client: C
     with Connections() as connections:
         results = connections.each(hosts, lambda one: connections.run(one, "true", sudo=False).code)
     assert results == {host.name: 0 for host in hosts}
+
+
+@contextlib.contextmanager
+def login_queue_full(server: Server, seconds: float) -> Iterator[None]:
+    """Takes the only slot of a server with `MaxStartups 1`, for this long."""
+
+    def take_slot() -> socket.socket | None:
+        client = socket.create_connection(("127.0.0.1", server.port))
+        with contextlib.suppress(ConnectionError):
+            if client.recv(4, socket.MSG_WAITALL) == b"SSH-":
+                return client
+        client.close()
+        return None
+
+    client = poll_until(take_slot, seconds=20, poll_seconds=0.05)
+    assert client is not None
+    timer = threading.Timer(seconds, client.close)
+    timer.start()
+    with client:
+        try:
+            yield
+        finally:
+            timer.cancel()
+
+
+@pytest.mark.parametrize(("full", "proxy"), [("target", "none"), ("target", "jump"), ("jump", "jump")])
+def test_connection_dropped_before_the_banner_is_retried(
+    start: Start, client: Callable[..., Host], monkeypatch: pytest.MonkeyPatch, full: str, proxy: str
+) -> None:
+    servers = {name: start("MaxStartups 1" if name == full else "") for name in ("jump", "target")}
+    config = entry("jump", servers["jump"]) + entry("target", servers["target"], f"ProxyJump {proxy}")
+    host = client(config, "".join(server.record for server in servers.values()))
+    monkeypatch.setattr(ssh_retry, "RETRY_SECONDS", 0.5)
+    with login_queue_full(servers[full], 60), pytest.raises(UnreachableError, match="MaxStartups"):
+        says(host)
+    monkeypatch.setattr(ssh_retry, "RETRY_SECONDS", 30)
+    with login_queue_full(servers[full], 1):
+        assert says(host) == "it works\n"
+
+
+def test_ansible_retries_a_dropped_connection(
+    start: Start, client: Callable[..., Host], tmp_path: Path
+) -> None:
+    target = start("MaxStartups 1")
+    host = client(entry("target", target), target.record)
+    # The first ssh finds the slot taken, and the second one waits until it is free.
+    wrapper = tmp_path / "ssh"
+    wrapper.write_text(
+        f'#!/bin/sh\ncd {tmp_path}\nmkdir first 2>/dev/null && exec ssh "$@"\n'
+        'touch second\nwhile [ ! -e free ]; do sleep 0.1; done\nexec ssh "$@"\n'
+    )
+    wrapper.chmod(0o755)
+    variables = {**host.variables, "ansible_ssh_executable": str(wrapper)}
+    command = ["ansible", "--inventory=target,", f"--extra-vars={json.dumps(variables)}", "-m", "ping", "all"]
+    environment = {"ANSIBLE_CONFIG": str(FILES / "ansible.cfg"), "ANSIBLE_STRATEGY": "mitogen_linear"}
+    with login_queue_full(target, 600):
+        process = subprocess.Popen(
+            command, cwd=tmp_path, env=os.environ | environment, stdin=subprocess.DEVNULL
+        )
+        assert poll_until(
+            lambda: (tmp_path / "second").exists() or process.poll() is not None,
+            seconds=120,
+            poll_seconds=0.1,
+        )
+    (tmp_path / "free").touch()
+    assert process.wait(120) == 0
+    assert (tmp_path / "second").exists()
+
+
+def test_dead_host_behind_a_jump_host_is_not_retried(start: Start, client: Callable[..., Host]) -> None:
+    jump = start()
+    with socket.create_server(("127.0.0.1", 0)) as closed:
+        target = replace(jump, port=closed.getsockname()[1])
+    with pytest.raises(UnreachableError) as caught:
+        says(client(entry("jump", jump) + entry("target", target, "ProxyJump jump"), jump.record))
+    assert not isinstance(caught.value, ssh.DroppedError)
 
 
 def test_no_jump_host_for_one_host(start: Start, client: Callable[..., Host]) -> None:
