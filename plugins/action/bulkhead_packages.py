@@ -1,8 +1,8 @@
 """Installs missing Debian packages. Checks with dpkg first, because apt needs about a second of CPU for each
 role and host to find nothing to do. A run asks dpkg once for each host, and again if a package is missing.
 
-Never upgrades installed packages, like `state: present`. A fresh host may lack python3-apt or a package index,
-which Ansible's module needs. A dry run then lists the missing packages without asking apt.
+Never upgrades installed packages, like `state: present`. Ansible's module needs python3-apt and a package
+index. On a fresh host without them, a dry run lists the missing packages without asking apt.
 
     name         one package or a list
     policy_rc_d  exit code of policy-rc.d during the installation: 101 keeps services from starting
