@@ -1,6 +1,6 @@
 """The backups of PostgreSQL, as the database hosts report them.
 
-Each host has two files. The backup service (role pgbackrest) writes the first one on the primary:
+Each host has three files. The backup service (role pgbackrest) writes the first one on the primary:
 
     /run/postgres-backup/state.json      see Round in node/postgres_backup/commands.py
 
@@ -11,16 +11,21 @@ fails:
     {"proven": RESULT or null, "failed": RESULT or null, "repositories": {NAME: end of its last good drill}}
     RESULT: {"at": end, "seconds": duration, "bytes": size, "target": restored time, "error": text}
 
+postgres-watch writes the third one every few seconds:
+
+    /run/postgres-watch/wal.json         see WalQueue
+
 Times are Unix timestamps, and `target` is text.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from bulkhead.node.postgres_backup.plan import Backup
+from bulkhead.node.postgres_backup.timelines import SEGMENT_BYTES
 
 
 @dataclass(frozen=True)
@@ -43,6 +48,13 @@ class Drill:
 
 
 @dataclass(frozen=True)
+class WalQueue:
+    queued_bytes: int = 0  # not archived yet
+    dropped_bytes: int = 0  # since the queue was last empty
+    dropped_at: float | None = None
+
+
+@dataclass(frozen=True)
 class Node:
     at: float | None  # of the last poll. None: not polled yet
     leads: bool
@@ -51,6 +63,7 @@ class Node:
     proven: Drill | None
     failed: Drill | None
     proven_in: Mapping[str, float] | None = None  # by repository. None: an older version does not report it
+    wal: WalQueue = field(default_factory=WalQueue)
 
 
 def parse(found: Mapping[str, Any]) -> Node:
@@ -63,6 +76,7 @@ def parse(found: Mapping[str, Any]) -> Node:
         proven=_drill(drill.get("proven")),
         failed=_drill(drill.get("failed")),
         proven_in=drill.get("repositories"),
+        wal=WalQueue(**found.get("wal") or {"queued_bytes": state.get("waiting", 0) * SEGMENT_BYTES}),
     )
 
 
@@ -71,7 +85,7 @@ def _repository(name: str, report: Mapping[str, Any]) -> Repository:
     return Repository(
         name=name,
         backups=tuple(
-            Backup(**{field: backup[field] for field in Backup.__dataclass_fields__ if field in backup})
+            Backup(**{key: backup[key] for key in Backup.__dataclass_fields__ if key in backup})
             for backup in report["backups"]
         ),
         archived=report["archived"],
@@ -83,4 +97,4 @@ def _repository(name: str, report: Mapping[str, Any]) -> Repository:
 
 
 def _drill(report: Mapping[str, Any] | None) -> Drill | None:
-    return Drill(**{field: report[field] for field in Drill.__dataclass_fields__}) if report else None
+    return Drill(**{key: report[key] for key in Drill.__dataclass_fields__}) if report else None

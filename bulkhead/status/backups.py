@@ -40,6 +40,7 @@ class Backups:
     running: str
     repository_bytes: int
     proven: float | None  # end of the last successful restore drill
+    queued_bytes: int = 0  # WAL on the primary that some repository lacks
 
 
 def view(judge: Judge) -> tuple[Backups, ...]:
@@ -51,11 +52,13 @@ def view(judge: Judge) -> tuple[Backups, ...]:
     if primary is None or primary.backups is None:
         return ()  # the missing primary is the finding
     _check_drills(judge, nodes)
+    _check_dropped_wal(judge, primary.host, primary.backups.wal)
     if not _is_newly_promoted(primary.backups):
         for repository in primary.backups.repositories:
             _check_repository(judge, primary.host, primary.backups, repository)
     return tuple(
-        _row(repository, _last_verified(nodes, repository)) for repository in primary.backups.repositories
+        _row(repository, _last_verified(nodes, repository), primary.backups.wal)
+        for repository in primary.backups.repositories
     )
 
 
@@ -103,7 +106,7 @@ def _check_location(judge: Judge) -> None:
         judge.report(Code.backup_on_database_hosts, hosts, message, hint)
 
 
-def _row(repository: backups.Repository, verified_at: float | None) -> Backups:
+def _row(repository: backups.Repository, verified_at: float | None, wal: backups.WalQueue) -> Backups:
     last = repository.backups[-1] if repository.backups else None
     lost = [(backup.lost_since, backup.ended) for backup in repository.backups if backup.lost_since]
     return Backups(
@@ -116,7 +119,18 @@ def _row(repository: backups.Repository, verified_at: float | None) -> Backups:
         running=repository.running,
         repository_bytes=sum(backup.repository_bytes for backup in repository.backups),
         proven=verified_at,
+        queued_bytes=wal.queued_bytes,
     )
+
+
+def _check_dropped_wal(judge: Judge, primary: str, wal: backups.WalQueue) -> None:
+    if wal.dropped_at:
+        message = (
+            f"{primary} has dropped {byte_count(wal.dropped_bytes)} of unarchived WAL to protect its disk, "
+            f"last at {_timestamp(wal.dropped_at)}. A repository that lacks it gets a full backup once "
+            "archiving works again"
+        )
+        judge.report(Code.wal_dropped, primary, message, judge.journal(primary, "postgres-watch"))
 
 
 def _check_repository(judge: Judge, primary: str, state: backups.Node, repo: backups.Repository) -> None:

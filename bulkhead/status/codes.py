@@ -143,6 +143,7 @@ class Code(Enum):
     backup_failed = WARNING, BACKUP, "Database backups fail"
     backup_overdue = WARNING, BACKUP, "The last database backup is older than 36 h"
     wal_archive_gap = WARNING, BACKUP, "Missing WAL prevents point-in-time recovery"
+    wal_dropped = WARNING, BACKUP, "The primary has dropped unarchived WAL to protect its disk"
     wal_archive_lag = WARNING, BACKUP, "WAL archiving is more than 10 min behind"
     restore_drill_failed = WARNING, BACKUP, "The database's last restore drill failed"
     restore_drill_overdue = WARNING, BACKUP, "The database's last verified restore is older than 15 d"

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from bulkhead.cluster import disks
 from bulkhead.config.problem import listed
+from bulkhead.node.postgres_backup.timelines import SEGMENT_BYTES
 from bulkhead.status.codes import Code
 from bulkhead.status.database import leader_of
 from bulkhead.status.facts import Node
@@ -56,4 +57,6 @@ def _check_usage(judge: Judge, node: Node, disk: disks.Disk, limit: int) -> None
     if disk.free_bytes < LEAST_BYTES and "the database" in disk.holds and node.host == leader_of(judge):
         code = Code.postgres_disk_full
     message = f"{node.host}: {disk.path} {state}{forecast}. It holds {listed(disk.holds)}"
+    if "the database" in disk.holds and node.backups and node.backups.wal.queued_bytes > SEGMENT_BYTES:
+        message += f", with {byte_count(node.backups.wal.queued_bytes)} of WAL queued for the archive"
     judge.report(code, node.host, message, judge.on(node.host, command))

@@ -10,6 +10,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
+from bulkhead.node.postgres_backup.timelines import SEGMENT_BYTES
 from bulkhead.status.addresses import Address
 from bulkhead.status.background import Process, Timer
 from bulkhead.status.backups import Backups
@@ -278,7 +279,15 @@ def _backups(rows: tuple[Backups, ...]) -> RenderableType:
             byte_count(row.repository_bytes),
             f"{_ago(row.proven)} ago" if row.proven else "none yet",
         )
-    return table
+    notes = [
+        f"{row.repository} cannot restore from {_ago(start)} ago to {_ago(end)} ago: WAL is missing"
+        for row in rows
+        for start, end in row.lost
+        if end and row.first and end > row.first
+    ]
+    if rows[0].queued_bytes > SEGMENT_BYTES:
+        notes.append(f"{byte_count(rows[0].queued_bytes)} of WAL are queued on the primary")
+    return Group(table, *map(Text, notes))
 
 
 def _volume_backups(rows: tuple[VolumeBackups, ...]) -> RenderableType:

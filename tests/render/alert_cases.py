@@ -231,6 +231,7 @@ CASES = {
         "WALArchiveGap",
         *(s("bulkhead_wal_archive_gap", 1, **BACKUP), s("bulkhead_wal_archived_timestamp_seconds", -DAY)),
     ),
+    "WAL dropped for space": fires("WALDropped", s("bulkhead_wal_dropped_bytes", 2**26, host="db1")),
     "WAL waits": fires("WALArchiveLag", s("bulkhead_wal_archived_timestamp_seconds", -601)),
     "failed drill": fires(
         "RestoreDrillFailed", s("bulkhead_restore_drill_failure_timestamp_seconds", 5, host="db2")

@@ -8,10 +8,13 @@ member has WAL that the primary's history lacks: that may be the last copy of a 
 For `bulkhead status`, it writes facts to STATE that Patroni does not report: why a member does not stream,
 a clone's progress, whether an import is unfinished, and which members have every acknowledged row when there
 is no primary.
+
+It also keeps retained WAL from filling the disk (wal_guard.py), and reports the queue in WAL_STATE.
 """
 
 from __future__ import annotations
 
+import argparse
 import base64
 import http.client
 import json
@@ -27,11 +30,13 @@ from typing import Any, NoReturn
 import psycopg2
 import yaml
 
+from bulkhead.node.databases.wal_guard import MEGABYTE, WalGuard
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode
 from bulkhead.node.files import replace
 
 SETTINGS = Path("/etc/patroni/config.yml")
 STATE = Path(os.environ.get("RUNTIME_DIRECTORY", "/run/postgres-watch")) / "state.json"
+WAL_STATE = STATE.with_name("wal.json")
 # The member's restore_command reads the archive only while this exists. Otherwise an unreachable repository
 # would delay each promotion.
 FROM_ARCHIVE = STATE.with_name("from-archive")
@@ -253,11 +258,27 @@ class Watch:
             self._lock = None
 
 
+def guard_wal(guard: WalGuard, wal: Path) -> None:
+    if not (wal / "archive_status").exists():  # before a clone or a restore
+        return
+    try:
+        guard.check(wal)
+    except (OSError, psycopg2.Error) as error:
+        print(f"Cannot release WAL: {' '.join(str(error).split())}", flush=True)
+    replace(WAL_STATE, json.dumps(guard.report(wal)))
+
+
 def main(_arguments: list[str]) -> NoReturn:
-    watch = Watch()
+    parser = argparse.ArgumentParser(prog="postgres-watch", description=__doc__)
+    parser.add_argument("--reserve-megabytes", type=int, default=0, help="free disk space to maintain")
+    parser.add_argument("--keep-megabytes", type=int, default=1024, help="PostgreSQL's wal_keep_size")
+    options = parser.parse_args(_arguments)
+    watch, guard = Watch(), WalGuard(options.reserve_megabytes * MEGABYTE, options.keep_megabytes * MEGABYTE)
     while True:
         try:
-            facts = watch.look(Patroni(yaml.safe_load(SETTINGS.read_text())))
+            settings = yaml.safe_load(SETTINGS.read_text())
+            guard_wal(guard, Path(settings["postgresql"]["data_dir"], "pg_wal"))
+            facts = watch.look(Patroni(settings))
         except EXPECTED as error:
             facts = {"unknown": f"{type(error).__name__}: {error}"}
         replace(STATE, json.dumps(facts))

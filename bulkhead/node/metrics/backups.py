@@ -21,6 +21,9 @@ def database(settings: node.Settings) -> Iterator[Sample]:
     yield gauge("restore_drill_success_timestamp_seconds", _time(drill.get("proven")))
     yield gauge("restore_drill_failure_timestamp_seconds", _time(drill.get("failed")))
     if state.get("leads"):  # a standby's file has the values from when it was the primary
+        if wal := files.get("wal"):
+            yield gauge("wal_queued_bytes", wal["queued_bytes"])
+            yield gauge("wal_dropped_bytes", wal["dropped_bytes"])
         for name, repository in state["repositories"].items():
             yield from _repository(name, repository)
 

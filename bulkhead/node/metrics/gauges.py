@@ -53,6 +53,8 @@ GAUGES = {
     "backup_free_bytes": "Free space in this host's repository.",
     "wal_archived_timestamp_seconds": "The repository has all changes up to this time.",
     "wal_archive_gap": "Whether the repository lacks WAL since its last backup.",
+    "wal_queued_bytes": "WAL on the primary that waits to be archived.",
+    "wal_dropped_bytes": "Unarchived WAL that the primary has dropped since its queue was last empty.",
     "restore_drill_success_timestamp_seconds": "End of this host's last verified restore; 0 without one.",
     "restore_drill_failure_timestamp_seconds": "End of this host's last failed drill; 0 without one.",
     "queue_time_limit_seconds": "The task time limit of a queue of the application.",

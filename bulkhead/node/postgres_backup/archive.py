@@ -2,7 +2,7 @@
 
 The WAL since the last backup must be complete, or no time after a gap can be restored. A primary that dies
 takes WAL with it that the repository does not have yet; the standbys received the same WAL, but never
-archive it. And a primary whose disk would fill drops WAL (`archive-push-queue-max`).
+archive it. And a primary whose disk would fill drops WAL (databases/wal_guard.py).
 """
 
 from __future__ import annotations

@@ -204,7 +204,7 @@ def _is_settled(state: dict[str, Any], member: Member, names: list[str]) -> bool
     return (
         0 <= time.time() - state.get("at", 0) < ROUND_SECONDS
         and state["leads"] == member.leads
-        and member.waiting <= 1
+        and max(member.waiting, state["waiting"]) <= 1  # a gap shows only once later WAL has arrived
         and list(repositories) == names
         and all(status["backups"] and not status["error"] for status in repositories.values())
     )

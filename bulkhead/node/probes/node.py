@@ -334,6 +334,7 @@ def backups(_settings: Settings) -> dict[str, Any]:
     files = {
         "state": pathlib.Path("/run/postgres-backup/state.json"),
         "drill": pathlib.Path("/var/lib/postgresql/restore/drill.json"),
+        "wal": pathlib.Path("/run/postgres-watch/wal.json"),
     }
     return {name: json.loads(file.read_text()) if file.exists() else None for name, file in files.items()}
 

@@ -21,7 +21,9 @@ PROBE = Probe("new_host")
 PROBE_SECONDS = 60
 SYSTEM = "debian 13"
 MIN_MEMORY_MEGABYTES = 1800  # a build needs a 2 GB host, of which the kernel keeps some
-MIN_DISK_GIGABYTES = 8  # packages, five releases, the journal, and an empty database with its backups
+# 8 for packages, five releases, the journal, and an empty database with its WAL and backups. 2 for the
+# reserve below which queued WAL is dropped (postgres_reserved_disk_megabytes).
+MIN_DISK_GIGABYTES = 10
 PUBLIC_PORTS = {80, 443}
 ADD_USER = (
     "apt-get update && apt-get install -y sudo python3 && useradd -m -s /bin/bash deploy "

@@ -9,6 +9,7 @@ from backups import (
     REPOSITORY,
     REPOSITORY_ADDRESS,
     backups,
+    findings,
     finds,
     is_archived,
     leader,
@@ -23,6 +24,7 @@ from backups import (
 from tests.scenario import only_long, wait_until
 
 STORE = "/var/lib/pgbackrest"
+PG_CTL_PROGRAM = "/usr/lib/postgresql/17/bin/pg_ctl"
 CUT = f"ip route {{}} blackhole {REPOSITORY_ADDRESS}/32"
 
 
@@ -126,3 +128,43 @@ def test_wal_is_archived_after_a_full_repository_is_freed() -> None:
             f"systemctl stop pgbackrest && mount --bind {STORE} /mnt && umount {STORE}; rm -f /mnt/filler;"
             f" rm -rf {STORE}/*; cp -a /mnt/. {STORE}; umount /mnt; systemctl start pgbackrest",
         )
+
+
+@only_long
+def test_queued_wal_is_dropped_before_it_fills_the_disk() -> None:
+    primary = leader()
+    wal = "/var/lib/postgresql/17/backups/pg_wal"
+    on_node(primary, "patronictl pause --wait")
+    stop = f"systemctl stop patroni && runuser -u postgres -- {PG_CTL_PROGRAM} -D {wal}/.. stop"
+    start = "systemctl start patroni && patronictl resume --wait"
+    on_node(
+        primary,
+        f"cd / && {stop} && mv {wal} {wal}.old && mkdir {wal} && mount -t tmpfs -o size=1600m tmpfs {wal}"
+        f" && cp -a {wal}.old/. {wal} && rm -r {wal}.old && {start}",
+    )
+    try:
+        wait_until_healthy()
+        on_node(primary, CUT.format("add"))
+        try:
+            for _ in range(20):  # more than fits, in bursts that fit between two checks
+                write(primary, "dropped", megabytes=128)
+                wait_until(lambda: free_megabytes(primary, wal) > 200, 60, "WAL is deleted")
+            assert finds("wal_dropped", primary)
+        finally:
+            on_node(primary, CUT.format("del"))
+        wait_until(lambda: "lost-since" in backups()[-1].get("annotation", {}), 600, "a full backup follows")
+        wait_until(lambda: not findings(), 120, "the findings clear")
+        at = write(primary, "recovered")
+        wait_until(lambda: is_archived(primary, at), 180, "the pending WAL is archived")
+        with restored(at) as host:
+            assert superuser(host, "SELECT count(*) FROM recovered", COPY) == "1000"
+    finally:
+        on_node(
+            primary,
+            f"systemctl stop patroni && cp -a {wal} {wal}.old && umount {wal} && mv -T {wal}.old {wal}"
+            " && systemctl start patroni",
+        )
+
+
+def free_megabytes(host: str, path: str) -> int:
+    return int(on_node(host, f"df --output=avail --block-size=1M {path}").split()[-1])

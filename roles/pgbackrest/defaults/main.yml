@@ -29,7 +29,8 @@ pgbackrest_full_days: 7
 # The window for point-in-time recovery. It needs space for about two compressed full backups and two weeks of changes.
 pgbackrest_kept_days: 7
 
-# While no repository is reachable, the primary queues WAL up to this size. Then it drops WAL, before its disk fills up.
+# While a repository is unreachable, the primary queues WAL up to this size, and then drops it. It does so earlier if
+# its free disk space falls below postgres_reserved_disk_megabytes.
 pgbackrest_waiting_megabytes: 8192
 
 # Processes that compress and transfer. More make backups faster and the primary slower.

@@ -91,7 +91,7 @@ argument_specs:
       pgbackrest_waiting_megabytes:
         type: int
         default: 8192
-        description: WAL that the primary queues while no repository is reachable.
+        description: The most WAL that the primary queues while a repository is unreachable.
       pgbackrest_processes:
         type: int
         default: 1

@@ -68,6 +68,10 @@ postgres_watchdog: automatic
 # cluster uses 16 MB a minute. Keeping more could fill the primary's disk.
 postgres_kept_wal_megabytes: 2048
 
+# With less free disk space, a member drops the WAL that it retains for the archive and for absent standbys. The reserve
+# must last for a checkpoint under full load. 0: never drop WAL for lack of space.
+postgres_reserved_disk_megabytes: 2048
+
 # Command that archives a WAL file (%p) for backups. Empty: no archive. Turning it on or off restarts all members.
 postgres_archive_command: ""
 

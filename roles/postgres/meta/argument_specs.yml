@@ -181,6 +181,10 @@ argument_specs:
         type: int
         default: 2048
         description: WAL that the primary keeps for disconnected standbys.
+      postgres_reserved_disk_megabytes:
+        type: int
+        default: 2048
+        description: Free disk space below which a member drops WAL that waits for the archive or a standby.
       postgres_archive_command:
         type: str
         default: ""

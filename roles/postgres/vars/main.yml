@@ -51,7 +51,8 @@ __postgres_cluster_settings:
       max_worker_processes: 8
       wal_level: "{{ 'logical' if postgres_import_peers else 'replica' }}"
       # A former primary rejoins with pg_rewind, which needs its WAL since the last checkpoint before the failover.
-      wal_keep_size: "{{ postgres_kept_wal_megabytes // 2 }}MB"
+      wal_keep_size: "{{ __postgres_wal_keep_megabytes }}MB"
+__postgres_wal_keep_megabytes: "{{ postgres_kept_wal_megabytes // 2 }}"
 
 # The members and the primary, as Patroni reports them.
 __postgres_seen: "{{ (__postgres_after.json | default(__postgres_cluster.json)).members }}"

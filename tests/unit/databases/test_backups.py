@@ -74,6 +74,25 @@ def test_problems(changes: dict[str, Any], code: str, value: str, hint: str) -> 
     assert hint in finding(see(cluster(**changes)), code, "builder1", value).hint
 
 
+def test_dropped_wal_is_a_finding_and_the_queue_is_counted() -> None:
+    wal = {"queued_bytes": 10**9, "dropped_bytes": 3 * 10**9, "dropped_at": 1_000_000_000}
+    node = backups.parse({"state": state(), "drill": None, "wal": wal})
+    disk = Disk("/", ("the database",), 90.0, 2 * 10**9, 0.0, None)
+    report = see(facts(db1=replace(facts().nodes["db1"], backups=node, disks=(disk,))))
+    assert "postgres-watch" in finding(report, "wal_dropped", "db1", "3.0 GB", "2001-09-09").hint
+    finding(report, "disk_space_low", "db1", "1.0 GB")
+    assert report.data()["backups"][0]["queued_bytes"] == 10**9
+    assert "1.0 GB of WAL are queued" in shown(report, 120)
+
+
+def test_closed_wal_gap_is_shown_but_healthy() -> None:
+    (last,) = state()["repositories"]["builder1"]["backups"]
+    earlier = {**last, "ended": last["ended"] - DAY}
+    report = see(cluster(backups=[earlier, {**last, "lost_since": last["ended"] - 2 * HOUR}]))
+    assert report.exit_code == ALL_WELL
+    assert "from 7 h ago to 5 h ago" in shown(report, 120)
+
+
 @pytest.mark.parametrize(("timer_ran_ago", "codes"), [(60, []), (HOUR, ["wal_archive_lag"])])
 def test_former_primary_is_promoted_again(timer_ran_ago: int, codes: list[str]) -> None:
     as_standby = {**state(archived=time.time() - DAY), "leads": False, "at": time.time() - timer_ran_ago}

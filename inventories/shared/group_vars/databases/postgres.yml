@@ -6,6 +6,9 @@ postgres_etcd_user: patroni{{ login_suffix }}
 postgres_etcd_password: "{{ etcd_patroni_password }}"
 postgres_rest_password: "{{ patroni_rest_password }}"
 postgres_memory_megabytes: "{{ node_memory_megabytes | memory_share('databases') }}"
+# On a broker, WAL must be dropped before RabbitMQ's disk alarm blocks publishers.
+postgres_reserved_disk_megabytes: >-
+  {{ 2048 + rabbitmq_disk_free_megabytes | default(rabbitmq_memory_megabytes | default(0)) | int }}
 postgres_monitored: "{{ groups | tier_hosts(group='monitors') | length > 0 }}"
 
 # Only with backups (role pgbackrest).

@@ -90,6 +90,17 @@ groups:
             itself when the repository works.
           runbook_url: docs/alerts.md#walarchivegap
 
+      - alert: WALDropped
+        expr: bulkhead_wal_dropped_bytes > 0
+        labels: {severity: warning, code: wal_dropped}
+        annotations:
+          summary: "{{ $labels.host }} has dropped unarchived WAL"
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            Archiving fails or is too slow, and the primary has dropped queued WAL to protect its disk. A repository
+            that lacks this WAL cannot restore that period. Fix the repository, and a full backup starts by itself.
+          runbook_url: docs/alerts.md#waldropped
+
       - alert: WALArchiveLag
         expr: |
           time() - max by (environment, repository) (bulkhead_wal_archived_timestamp_seconds) > 600
