@@ -21,6 +21,10 @@ APT_STATE = (Path("/var/lib/dpkg/status"), LISTS, Path("/etc/apt/preferences.d")
 CACHE = Path("/run/bulkhead/updates")
 # Restarting the message bus disconnects its clients permanently.
 DBUS = frozenset({"dbus.service", "dbus-broker.service"})
+# Stopping one of these takes an interface or a tunnel down, and with it the SSH session of the restart.
+NETWORK = re.compile(
+    r"(networking|(.*-)?ifup|dhcpcd|dhclient|NetworkManager|wpa_supplicant|openvpn.*|tailscaled)[@.]"
+)
 
 # Prints the upgrade's plan, then the available versions of its packages. Needs no lock and no network.
 SIMULATION = """\
@@ -106,14 +110,20 @@ def reboot_reasons() -> list[str]:
         reasons.append(f"kernel {kernel} is installed")
     if _runs_replaced_code(PROC / "1"):
         reasons.append("systemd runs replaced code")
-    if any(unit in DBUS and _runs_replaced_code(process) for unit, process in _service_processes()):
-        reasons.append("dbus runs replaced code")
-    return reasons
+    outdated = {
+        unit for unit, process in _service_processes() if _needs_reboot(unit) and _runs_replaced_code(process)
+    }
+    return reasons + [f"{unit.removesuffix('.service')} runs replaced code" for unit in sorted(outdated)]
 
 
 def outdated_units() -> list[str]:
-    """System services that run a deleted or replaced executable or library. Omits dbus: it needs a reboot."""
-    return sorted({unit for unit, process in _service_processes() if _runs_replaced_code(process)} - DBUS)
+    """System services that run a deleted or replaced executable or library, unless they need a reboot."""
+    outdated = {unit for unit, process in _service_processes() if _runs_replaced_code(process)}
+    return sorted(unit for unit in outdated if not _needs_reboot(unit))
+
+
+def _needs_reboot(unit: str) -> bool:
+    return unit in DBUS or bool(NETWORK.match(unit))
 
 
 def _newer_kernel() -> str | None:

@@ -7,11 +7,8 @@ from dataclasses import asdict
 
 from bulkhead.node.updates import outdated_units, pending, reboot_reasons
 
-# Restarting these closes login sessions, drops the network or runs a job again. They wait for the next
-# reboot.
-NEVER_RESTARTED = re.compile(
-    r"(.*getty|user|ifup)@|(systemd-logind|networking|cloud-.*|unattended-upgrades)\."
-)
+# Restarting these closes login sessions or runs a job again. They wait for the next reboot.
+NEVER_RESTARTED = re.compile(r"(.*getty|user)@|(systemd-logind|cloud-.*|unattended-upgrades)\.")
 
 
 def is_restartable(unit: str) -> bool:

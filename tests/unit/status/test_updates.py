@@ -164,3 +164,10 @@ def test_systemd_and_dbus_with_replaced_code_need_a_reboot(root: Path, pid: int,
     start(root, pid, cgroup, OLD_LIBRARY)
     assert len(updates.reboot_reasons()) == 1
     assert updates.outdated_units() == []
+
+
+@pytest.mark.parametrize("unit", ["networking", "ifup@ens18", "hc-net-ifup@enp7s0", "dhcpcd"])
+def test_network_unit_with_replaced_code_needs_a_reboot(root: Path, unit: str) -> None:
+    start(root, 9, f"/system.slice/{unit}.service", OLD_LIBRARY)
+    assert updates.reboot_reasons() == [f"{unit} runs replaced code"]
+    assert updates.outdated_units() == []
