@@ -41,6 +41,17 @@ REPAIR = (
 # What the upgrade would install.
 PREVIEW = "apt-get --simulate --with-new-pkgs upgrade"
 UPGRADE_SECONDS = 1800.0
+# Of what apt considers unused, only kernels are purged: the operator may rely on the rest. apt never lists
+# the running kernel, the newest one, or one that was installed manually. If the purge would take any other
+# package with it, nothing is removed.
+CLEAN_UP = f"""\
+set -e; exec >>{LOG} 2>&1; export LC_ALL=C
+{APT} clean
+removed() {{ apt-get --simulate "$@" | awk '$1 == "Remv" || $1 == "Purg" {{ print $2 }}' | sort; }}
+kernels=$(removed autoremove | grep -E '^linux-(image|headers|kbuild)-[0-9]' | grep -vF "$(uname -r)" || true)
+if [ -n "$kernels" ] && [ "$(removed purge $kernels)" = "$kernels" ]; then
+  {APT} --assume-yes purge $kernels
+fi"""
 
 
 class Machines(Protocol):
@@ -76,6 +87,15 @@ def upgrade(host: str, machines: Machines) -> None:
             f"the upgrade failed. From {LOG}:\n{textwrap.indent(output.rstrip(), '    ')}",
             hint="Fix the cause there.",
         ) from None
+
+
+def clean_up(host: str, machines: Machines) -> bool:
+    """Empties apt's cache and removes old kernels. Returns whether that worked."""
+    try:
+        machines.work(host, CLEAN_UP, UPGRADE_SECONDS)
+    except CommandError:
+        return False
+    return True
 
 
 def reboot(host: str, machines: Machines) -> None:

@@ -35,6 +35,8 @@ def upgrade_action(
             machine.reboot(host, machines)
         else:
             activate(host, report)
+        if not machine.clean_up(host, machines):  # no reason to leave the host out of service
+            report(f"old kernels or downloaded packages were not removed: see {machine.LOG}")
 
     def verify(host: str) -> None:
         for service in services_for(host, services):
