@@ -121,8 +121,8 @@ def test_patroni_and_etcd_upgrade_and_return_to_debians_versions(tmp_path) -> No
     assert "not a program of etcd" in " ".join(converged(etcd_program="/bin/true").stdout.split())
     assert etcd_versions() == debians
 
-    change("patroni", "4.1.4", postgres_patroni="pypi")
-    change("etcd", "4.1.4", postgres_patroni="pypi", etcd_program=str(program))
+    change("patroni", "4.1.6", postgres_patroni="pypi")
+    change("etcd", "4.1.6", postgres_patroni="pypi", etcd_program=str(program))
     assert etcd_versions().isdisjoint(debians)
     again = converged(postgres_patroni="pypi", etcd_program=str(program))
     assert again.stdout.count("changed=0 ") == len(MEMBERS), again.stdout[-4000:]
