@@ -15,7 +15,7 @@ from typing import Any
 
 from bulkhead.cluster import fencing, lock
 from bulkhead.cluster.connections import Connections, ssh_command
-from bulkhead.cluster.etcd import Etcd
+from bulkhead.cluster.etcd import Etcd, Store
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.fence import Fence, FencedHost
@@ -61,7 +61,7 @@ def make_plan(
     *,
     alone: bool,
 ) -> PromotePlan:
-    """Raises RefusedError unless the quorum is lost. `alone`: the host is already etcd's only member."""
+    """Raises RefusedError unless the quorum is lost. `alone`: etcd has no other unfenced member."""
     members = [member.name for member in inventory.hosts("databases")]
     others = [name for name in members if name != host]
     if host not in disks:
@@ -141,7 +141,10 @@ def operate(operation: Operation, connections: Connections, host: str) -> None:
     hosts = [*inventory.hosts("databases"), *inventory.hosts("load_balancers")]
     nodes = facts.look(inventory, connections, hosts, patient=True)
     survivor = nodes[host]
-    alone = bool(survivor.etcd and survivor.etcd.healthy) and _etcd_members(inventory, connections) == 1
+    address = inventory.host(host).node_address
+    alone = bool(survivor.etcd and survivor.etcd.healthy) and all(
+        fence.of(member.address) for member in _other_members(Etcd(inventory, connections), address)
+    )
     if alone and survivor.patroni and survivor.patroni.writable:
         operation.has_nothing_to_do(f"{host} is already the primary. Nothing was changed.", host=host)
         return
@@ -166,6 +169,9 @@ def operate(operation: Operation, connections: Connections, host: str) -> None:
                 connections.run(inventory.host(host), FORCE_NEW_CLUSTER, timeout_seconds=SECONDS)
                 store = Etcd(inventory, connections)
                 retry_until(lambda: lock.reset(store), seconds=ETCD_SECONDS, poll_seconds=1.0)
+            remove_stale_members(
+                Etcd(inventory, connections), Etcd(inventory, connections, user="root"), address
+            )
         with operation.locked(connections) as actions, operation.record(host=host, fenced=list(plan.fenced)):
             _promote(RealDatabases(inventory, connections, actions), host, steps)
     except KeyboardInterrupt:
@@ -178,9 +184,26 @@ def operate(operation: Operation, connections: Connections, host: str) -> None:
     operation.say("Rebuild the other database hosts, then run: bulkhead converge")
 
 
-def _etcd_members(inventory: Inventory, connections: Connections) -> int:
-    (response,) = Etcd(inventory, connections).calls(("cluster/member/list", {}))
-    return len(response["members"])
+def _other_members(store: Store, address: str) -> list[facts.EtcdMember]:
+    (response,) = store.calls(("cluster/member/list", {}))
+    return [member for member in facts.parse_etcd_members(response["members"]) if member.address != address]
+
+
+def remove_stale_members(store: Store, root: Store, address: str) -> None:
+    """Raises FailedError unless the host at `address` ends up as etcd's only member.
+
+    Before 3.5.22, --force-new-cluster can leave members behind after a power loss (etcd-io/etcd#20339)."""
+    reason = ""
+    for member in _other_members(store, address):
+        try:
+            root.calls(("cluster/member/remove", {"ID": str(member.id)}))
+        except FailedError as error:
+            reason = f" {error.message}"
+    if stale := [member.name or member.address for member in _other_members(store, address)]:
+        raise FailedError(
+            f"etcd still lists {listed(stale)} after its restart as a single member.{reason}",
+            hint="If this persists, restore the backups instead: docs/disaster-recovery.md",
+        )
 
 
 def _isolate(
