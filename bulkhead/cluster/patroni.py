@@ -90,6 +90,7 @@ class Node:
     state: str
     cluster: PostgresCluster
     watch: Watch = Watch()
+    watchdog_armed: bool | None = None
 
     @property
     def writable(self) -> bool:
@@ -97,7 +98,10 @@ class Node:
 
 
 def parse(
-    member: Mapping[str, Any], cluster: Mapping[str, Any], watch: Mapping[str, Any] | None = None
+    member: Mapping[str, Any],
+    cluster: Mapping[str, Any],
+    watch: Mapping[str, Any] | None = None,
+    watchdog_armed: bool | None = None,
 ) -> Node:
     """Parses the responses to `GET /patroni` and `GET /cluster`, and the findings of the watch program."""
     return Node(
@@ -105,6 +109,7 @@ def parse(
         state=str(member.get("state", "unknown")),
         cluster=parse_cluster(cluster),
         watch=_watch(watch or {}),
+        watchdog_armed=watchdog_armed,
     )
 
 

@@ -32,6 +32,7 @@ class Database:
     paused: bool
     members: tuple[Member, ...]
     late: bool = False  # the primary may be among the members that timed out
+    watchdog_armed: bool | None = None  # on the primary. None: unknown
 
 
 def writable(judge: Judge) -> list[str]:
@@ -80,6 +81,10 @@ def database(judge: Judge) -> Database | None:
         paused=cluster is not None and cluster.paused,
         members=tuple(_member(node, members.get(node.host), primary) for node in rows),
         late=late,
+        watchdog_armed=next(
+            (node.patroni.watchdog_armed for node in nodes if node.patroni and node.host == leader_of(judge)),
+            None,
+        ),
     )
 
 

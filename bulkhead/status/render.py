@@ -259,7 +259,10 @@ def _database(database: Database) -> RenderableType:
         above.append(_line("NO PRIMARY", BAD))
     if database.paused:
         above.append(_line("PAUSED: no automatic failover", BAD))
-    return Group(*above, table)
+    if database.watchdog_armed is None:
+        return Group(*above, table)
+    state = "armed" if database.watchdog_armed else "not armed"
+    return Group(*above, table, _line(f"watchdog on {database.leader}: {state}"))
 
 
 def _all_backups(view: View) -> RenderableType:

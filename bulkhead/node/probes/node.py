@@ -54,6 +54,7 @@ UNRECORDED_VERSIONS = {"/var/lib/bulkhead/format": "0.2.0.dev", "/etc/sudoers.d/
 RELEASE_PROGRAM = "/usr/local/lib/bulkhead/release"
 TLS_LOCK = threading.Lock()  # so that parts share one context
 IMPORT_LOCK = threading.Lock()  # the loader of probes/__init__.py is not thread-safe
+WATCHDOG = pathlib.Path("/dev/watchdog")
 HOLD = pathlib.Path("/run/keepalived/hold")
 DRAIN_MAP = pathlib.Path("/etc/haproxy/maps/drain.map")
 TRAFFIC = pathlib.Path("/run/haproxy-meter/summary.json")
@@ -326,7 +327,20 @@ def patroni(settings: Settings) -> dict[str, Any]:
         "member": ask(settings, 8008, "/patroni"),
         "cluster": ask(settings, 8008, "/cluster"),
         "watch": json.loads(watch.read_text()) if watch.exists() else {},
+        "watchdog_armed": is_watchdog_armed(),
     }
+
+
+def is_watchdog_armed() -> bool | None:
+    """Whether Patroni has the watchdog device open, which its API does not report. None: unknown."""
+    if not WATCHDOG.exists():
+        return False
+    try:
+        pid = output("systemctl", "show", "--property=MainPID", "--value", "patroni.service").strip()
+        descriptors = list(pathlib.Path("/proc", pid, "fd").iterdir())
+    except (OSError, RuntimeError, subprocess.TimeoutExpired):
+        return None
+    return any(os.path.realpath(descriptor) == str(WATCHDOG) for descriptor in descriptors)
 
 
 def backups(_settings: Settings) -> dict[str, Any]:
