@@ -105,10 +105,19 @@ class Lock:
         self._until = asked + LEASE_SECONDS
         self._reason = ""
         self._expired = False
+        self._expects_outage = False
+
+    def expect_outage(self) -> None:
+        """For an operation that restarts etcd's only member: failed renewals no longer lose the lock.
+
+        Nobody can take the lock while etcd is down, and etcd gives every lease its full time again when it
+        starts. If the lease expires anyway, the next renewal reports it, and hosts still check the token."""
+        self._expects_outage = True
 
     def require(self) -> None:
         """Raises LostError unless the lock will still be held when a command reaches its host."""
-        if self._expired or now_seconds() > self._until - MARGIN_SECONDS:
+        is_overdue = now_seconds() > self._until - MARGIN_SECONDS
+        if self._expired or (is_overdue and not self._expects_outage):
             raise LostError(
                 "The environment's lock was lost: "
                 + (

@@ -104,6 +104,8 @@ def operate(operation: Operation, connections: Connections, request: Request) ->
     inventory, seconds = operation.inventory, deadline(request.drain_deadline)
     selected(inventory, request.target)
     with operation.locked(connections) as actions:
+        if actions.lock and len(inventory.hosts("databases")) == 1:
+            actions.lock.expect_outage()
         hosts = RealHosts(inventory, connections, actions)
         services = services_of(inventory, connections, actions, drain_seconds=seconds)
         run(operation, hosts, services, request, past_operations(inventory, connections))

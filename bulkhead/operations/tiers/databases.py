@@ -6,7 +6,13 @@ import re
 from collections.abc import Iterable, Sequence
 
 from bulkhead.errors import FailedError, RefusedError
-from bulkhead.node.databases.etcd_versions import PATRONI_LOGS_IN_SINCE, version_of, why_apart
+from bulkhead.node.databases.etcd_versions import (
+    LOGIN_SINCE,
+    PATRONI_LOGS_IN_SINCE,
+    shown,
+    version_of,
+    why_apart,
+)
 from bulkhead.operations.databases import switchover
 from bulkhead.operations.databases.members import Members, require_whole
 from bulkhead.operations.machine import PREVIEW, UPGRADE_SECONDS
@@ -22,6 +28,10 @@ address=$(sed -n 's/^  listen: \\(.*\\):8008$/\\1/p' /etc/patroni/config.yml)
 curl --silent --max-time 10 --cacert /etc/bulkhead/pki/ca.crt --data '{}' \\
     "https://$address:2379/v3/cluster/member/list" | grep --only-matching 'user name is empty'
 patronictl version"""
+LATER_PATRONI = (
+    "Install a later Patroni first: set `postgres_patroni: pypi` in group_vars/databases, then run "
+    "`bulkhead converge databases`."
+)
 ETCD = "etcd --version"
 ETCD_PROGRAM = "systemctl show --property=ExecStart etcd.service"
 
@@ -36,11 +46,13 @@ class DatabaseService(Service):
         return sorted(self.hosts, key=lambda host: bool((node := nodes[host].patroni) and node.writable))
 
     def why_manual(self, host: str) -> str:
-        if len(self.hosts) >= QUORUM_OF_HOSTS:
+        if len(self.hosts) == 1 or len(self.hosts) >= QUORUM_OF_HOSTS:
             return ""
         return "without it, the database and the environment's lock stop. Upgrade it manually."
 
     def check(self, hosts: Sequence[str]) -> list[str]:
+        if len(self.hosts) == 1:
+            return [f"Downtime: the database is down while {hosts[0]}, its only host, restarts."]
         _, primary = plan(self._members, None)
         notes = ["Queries that are running on a standby fail when it restarts."]
         if primary in hosts:
@@ -51,11 +63,12 @@ class DatabaseService(Service):
         return notes
 
     def require_spare(self, host: str) -> None:
-        plan(self._members, host)
+        if len(self.hosts) > 1:
+            plan(self._members, host)
 
     def leave(self, host: str, report: Report) -> None:
         """Checks again which host is the primary, because a failover may have changed it."""
-        if plan(self._members, host)[1] != host:
+        if len(self.hosts) == 1 or plan(self._members, host)[1] != host:
             return
         planned = switchover.plan(self._members)
         assert planned is not None
@@ -83,7 +96,9 @@ def plan(members: Members, host: str | None) -> tuple[list[str], str]:
         raise RefusedError(
             f"There are {len(nodes)} database hosts. With fewer than {QUORUM_OF_HOSTS}, a reboot stops the "
             "database and the environment's lock.",
-            hint=f"Upgrade manually: {members.command(next(iter(nodes)), 'sudo apt-get upgrade')}",
+            hint="To patch it with downtime, run: bulkhead patch"
+            if len(nodes) == 1
+            else f"Upgrade manually: {members.command(next(iter(nodes)), 'sudo apt-get upgrade')}",
         )
     cluster = require_whole(nodes, members)
     assert cluster.leader is not None
@@ -109,6 +124,14 @@ def _require_matching_etcd(host: str, members: Members) -> None:
             hint="Set etcd_program to the required version first (docs/databases.md). To upgrade only the "
             "other packages, run `sudo apt-mark hold etcd-server` on every database host.",
         )
+    # With more members, _require_compatible() stops the run while the others still serve Patroni.
+    if len(running) == 1 and candidate >= LOGIN_SINCE:
+        patroni = version_of(members.work(host, "patronictl version", 30))
+        if patroni and patroni < PATRONI_LOGS_IN_SINCE:
+            raise FailedError(
+                f"{host} was not upgraded: Patroni {shown(patroni)} cannot use etcd {shown(candidate)}.",
+                hint=LATER_PATRONI,
+            )
 
 
 def _require_compatible(host: str, members: Members) -> None:
@@ -121,6 +144,5 @@ def _require_compatible(host: str, members: Members) -> None:
         return
     raise FailedError(
         f"{host} now has an etcd version that Patroni {'.'.join(version.groups())} does not support.",
-        hint="Do not upgrade another host. Install a later Patroni first: set `postgres_patroni: pypi` in "
-        "group_vars/databases, then run `bulkhead converge databases`.",
+        hint=f"Do not upgrade another host. {LATER_PATRONI}",
     )

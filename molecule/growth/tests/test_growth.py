@@ -52,6 +52,11 @@ def test_one_host_has_no_redundancy() -> None:
     bulkhead("lb.drain", "host1", "--yes", exit_code=RefusedError.exit_code)
 
 
+def test_one_host_is_patched_with_downtime() -> None:
+    assert "Downtime" in bulkhead("patch", "--reboot", "--yes")
+    healthy_status()
+
+
 def test_one_host_grows_to_three() -> None:
     with under_load("host.add host2,host3") as counts:
         add_to_inventory("host2", "198.18.46.12", TIERS)

@@ -143,6 +143,21 @@ def test_lock_expires_without_renewal(monkeypatch: pytest.MonkeyPatch, cause: st
         held.require()
 
 
+def test_expected_outage_of_etcd_keeps_the_lock_until_it_is_reported_expired(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    clock = clocked(monkeypatch)
+    store = Store()
+    held = take(store, "patch")
+    held.expect_outage()
+    clock[0] += 5 * lock.LEASE_SECONDS
+    held.require()
+    store.held = None
+    held.keep(threading.Event(), lambda _seconds: False)
+    with pytest.raises(LostError):
+        held.require()
+
+
 class Connections:
     """Runs commands in a shell of this machine, with a directory in the host's place."""
 

@@ -78,6 +78,8 @@ class Cluster:
             self.pending[host] = self.after_upgrade.get(host, replace(self.pending[host], packages=()))
         elif command == machine.REPAIR:
             self.event(f"{host} repairs")
+        elif command == machine.CLEAN_UP:
+            self.hooks.pop(f"{host} cleans up", lambda: None)()
         elif "try-restart" in command:
             self.event(f"{host} restarts {command.split('-- ')[1]}")
         return "E: no space left" if machine.LOG in command else str(len(self.matching(f"{host} reboots")))
@@ -145,6 +147,13 @@ def test_only_hosts_that_need_it_reboot(cluster, reboot, rebooted, restarted):
     cluster.patch("app_servers", reboot=reboot)
     assert (cluster.matching("reboots"), cluster.matching("restarts cron.service")) == (rebooted, restarted)
     assert any("reboot is pending on app1" in line for line in cluster.lines) is (reboot is False)
+
+
+def test_failed_kernel_removal_leaves_no_host_out_of_service(cluster):
+    cluster.fail("app1 cleans up", CommandError("app1", "apt-get", 100, ""))
+    cluster.patch("app_servers", reboot=True)
+    assert not cluster.hooks
+    assert cluster.matching("reboots") == ["app1", "app2"]
 
 
 def test_dry_run_and_current_cluster_touch_no_host(cluster):

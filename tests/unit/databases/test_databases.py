@@ -15,6 +15,7 @@ from bulkhead.cluster import patroni
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, HostError, RefusedError, SettingsError
 from bulkhead.node.databases import etcd_versions
+from bulkhead.operations import machine
 from bulkhead.operations.base import Operation
 from bulkhead.operations.databases import members, reinit, switchover
 from bulkhead.operations.maintenance import databases as patch
@@ -88,6 +89,10 @@ class Cluster:
             return "streaming\n"
         if command == tier.ASKS_FOR_LOGIN:
             return self.versions if f"{host}: upgrade" in self.log else ""
+        if command == "patronictl version":
+            return self.versions
+        if command == machine.CLEAN_UP:
+            return ""
         if command == tier.ETCD:
             return f"etcd Version: {self.etcd[host]}\nGit SHA: 3.9.1\n"
         if command == tier.ETCD_PROGRAM:
@@ -310,6 +315,20 @@ def test_a_new_etcd_that_patroni_cannot_use_stays_on_one_host(
     assert cluster.boots == 1
     cluster.versions = "user name is empty\npatronictl version 4.1.4"
     run_patch(environment, cluster, "db3")
+
+
+def test_single_database_host_announces_downtime_and_checks_etcd_first(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    nodes = {"db1": cluster.look()["db1"]}
+    monkeypatch.setattr(cluster, "look", lambda: nodes)
+    service = tier.DatabaseService(["db1"], cluster)
+    assert not service.why_manual("db1")
+    assert service.check(["db1"])[0].startswith("Downtime")
+    service.require_spare("db1")
+    cluster.preview = "Inst etcd-server [3.5.16-4] (3.5.30-1 Debian:13/stable [amd64])\n"
+    with pytest.raises(FailedError, match=r"4\.0\.7 .* 3\.5\.30"):
+        service.before_upgrade("db1")
 
 
 def test_incompatible_etcd_is_not_installed(environment: Inventory, cluster: Cluster) -> None:
