@@ -80,6 +80,7 @@ class Etcd:
     leads: bool
     reason: str
     members: tuple[EtcdMember, ...] | None = None  # as this member knows them, including those that are down
+    needs_login: bool = True  # for its status. False: it lacks the security fixes of 3.5.28
 
 
 @dataclass(frozen=True)
@@ -427,6 +428,7 @@ def _etcd(report: Mapping[str, Any], members: tuple[EtcdMember, ...] | None) -> 
         leads=bool(report["leads"]),
         reason=str(health.get("reason", "")),
         members=members,
+        needs_login=bool(report.get("needs_login", True)),
     )
 
 

@@ -367,9 +367,11 @@ def etcd(settings: Settings) -> dict[str, Any]:
     try:
         member = ask(settings, 2379, "/v3/maintenance/status", "{}")
         leads = member.get("leader") == member["header"]["member_id"]
+        needs_login = False
     except (LoginError, KeyError):
         leads = "etcd_server_is_leader 1" in fetch(settings, 2381, "/metrics").decode().splitlines()
-    return {"health": ask(settings, 2379, "/health"), "leads": leads}
+        needs_login = True
+    return {"health": ask(settings, 2379, "/health"), "leads": leads, "needs_login": needs_login}
 
 
 def etcd_members(settings: Settings) -> Any:
