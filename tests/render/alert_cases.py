@@ -60,6 +60,10 @@ def waiting(seconds: int) -> Series:
     return s("bulkhead_queue_oldest_message_age_seconds", seconds, queue="default", host="db1")
 
 
+def undelivered(count: object) -> Series:
+    return s("alertmanager_notifications_failed_total", count, integration="webhook", host="app1")
+
+
 FAILED, NO_PRIMARY = "bulkhead_requests_failed_total", s("patroni_primary", 0)
 ACME = {"name": "shop.example", "host": "lb1"}
 BACKUP = {"repository": "backup1", "host": "db1"}
@@ -353,10 +357,14 @@ CASES = {
     "no meter": fires(
         "TrafficMetricsMissing", s("bulkhead_traffic_meter_timestamp_seconds", None, host="lb1")
     ),
-    "receiver refuses": fires(
-        "NotificationsFailing",
-        s("alertmanager_notifications_failed_total", per_second(0.01), integration="slack", host="app1"),
+    "receiver refuses": fires("NotificationsFailing", undelivered(lambda t: t // 60), seconds=360),
+    "receiver times out": fires(
+        "NotificationsFailing", undelivered(lambda t: t // 120), seconds=480, step=60
     ),
+    "receiver recovers": fires(
+        "NotificationsFailing", undelivered(lambda t: min(t // 60, 6)), seconds=600, step=60, ends=True
+    ),
+    "one heartbeat times out": quiet(undelivered(lambda t: t >= 60), seconds=480, step=60),
     "frozen Alertmanager": fires("MonitorUnresponsive", s("up", 0, job="alertmanager", host="app1")),
     "Alertmanager refuses alerts": fires(
         "AlertsLost", s("prometheus_notifications_errors_total", per_second(0.1), host="app1"), seconds=360

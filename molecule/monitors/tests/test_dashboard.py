@@ -190,9 +190,6 @@ def test_page_survives_one_monitor_and_reports_the_loss_of_both(chromium: Browse
         show(chromium, address, "hosts")
         chromium.wait_for("#updated", first)
         with ExitStack() as repairs:
-            # A heartbeat in flight would time out, and NotificationsFailing would fire in the next tests.
-            repairs.callback(on, first, "systemctl start prometheus-alertmanager")
-            on(first, "systemctl stop prometheus-alertmanager")
             run("podman", "pause", container(first))
             repairs.callback(run, "podman", "unpause", container(first))
             chromium.wait_for("#updated", second)

@@ -104,15 +104,18 @@ groups:
             A scrape fails, although the host and its required units run. Check the exporter's unit, and the firewall.
           runbook_url: docs/alerts.md#exporterdown
 
+      # Alertmanager repeats an undelivered notification every minute or two. `for` outlasts the range, so a single
+      # failure does not fire.
       - alert: NotificationsFailing
-        expr: sum by (environment, host, integration) (increase(alertmanager_notifications_failed_total[15m])) > 0
+        expr: sum by (environment, host, integration) (increase(alertmanager_notifications_failed_total[3m])) > 0
+        for: 5m
         labels: {severity: warning, code: monitor_notifications_failing}
         annotations:
           summary: Alertmanager on {{ $labels.host }} cannot deliver by {{ $labels.integration }}
           command: >-
             bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --unit prometheus-alertmanager
           description: >-
-            Alertmanager gave up on a notification in the last 15 min. This alert reaches you only through another
+            Notifications keep failing, although Alertmanager repeats them. This alert reaches you only through another
             receiver. Fix the cause, then run `bulkhead alerts.test`.
           runbook_url: docs/alerts.md#notificationsfailing
 
