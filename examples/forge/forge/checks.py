@@ -10,6 +10,9 @@ from forge.celery import short_connection
 from forge.health import Scope, check
 from forge.repositories import volumes
 
+# In a switchover, the load balancers hold new connections for seconds. Then all threads reconnect at once.
+SWITCHOVER_SECONDS = 10
+
 
 @check("runtime directory", Scope.NODE)
 def runtime_directory() -> str:
@@ -65,19 +68,20 @@ for _volume in volumes.mounted():
     check(f"volume {_volume.id}", Scope.PART)(_volume.probe)
 
 
+def with_switchover_timeout(config: dict) -> dict:
+    """Returns a copy of the database settings whose connect timeout outlasts a switchover."""
+    if "connect_timeout" not in config["OPTIONS"]:
+        return config
+    return {**config, "OPTIONS": {**config["OPTIONS"], "connect_timeout": SWITCHOVER_SECONDS}}
+
+
 def _database_connection():
     """Returns the check's persistent connection, which saves a TLS and SCRAM handshake on each probe."""
     global _kept_connection
     if _kept_connection is None:
         _kept_connection = connections.create_connection(DEFAULT_DB_ALIAS)
-        # In a switchover, load balancers hold this connection for seconds. It must not fail just before the
-        # requests that they held arrive. A check that hangs counts as failed anyway.
-        config = _kept_connection.settings_dict
-        if "connect_timeout" in config["OPTIONS"]:
-            _kept_connection.settings_dict = {
-                **config,
-                "OPTIONS": {**config["OPTIONS"], "connect_timeout": 10},
-            }
+        # It must not fail just before held requests arrive. A check that hangs counts as failed anyway.
+        _kept_connection.settings_dict = with_switchover_timeout(_kept_connection.settings_dict)
         _kept_connection.inc_thread_sharing()  # each probe runs in a new thread, one at a time
     return _kept_connection
 

@@ -22,6 +22,8 @@ PAGES = {
     ),
     503: ("Back in a moment", "The database does not answer just now. Nothing is lost; try again shortly."),
 }
+# A connection can break after the commit and before its acknowledgement.
+INTERRUPTED = "The database failed during this request. If you made a change, check whether it was saved."
 
 
 def _answer(request: HttpRequest, status: int, explanation: str = "") -> HttpResponse:
@@ -60,7 +62,7 @@ def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
 def server_error(request: HttpRequest) -> HttpResponse:
     if isinstance(sys.exception(), OperationalError | InterfaceError):
         checks.database.ask()  # if it is down, database_gate handles the following requests
-        return database_unavailable(request)
+        return database_unavailable(request, INTERRUPTED)
     try:
         return _answer(request, 500)
     except Exception:  # the error page itself may fail, for example without collected static files
@@ -73,7 +75,7 @@ def volume_unavailable(request: HttpRequest, explanation: str) -> HttpResponse:
     return response
 
 
-def database_unavailable(request: HttpRequest) -> HttpResponse:
-    response = _answer(request, 503)
+def database_unavailable(request: HttpRequest, explanation: str = "") -> HttpResponse:
+    response = _answer(request, 503, explanation)
     response["Retry-After"] = "5"
     return response

@@ -10,6 +10,7 @@ import math
 import secrets
 import threading
 import time
+from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -51,7 +52,8 @@ class Check:
         self._idle.set()
         # In an outage, half of the threads wait for a result. The rest serve health checks and fail fast.
         self._waiting = threading.BoundedSemaphore(max(1, settings.POOL_THREADS // 2))
-        self._fail_fast_until = -math.inf
+        # By the length of the wait: a short one that failed does not show that a longer one will.
+        self._fail_fast_until: dict[float, float] = defaultdict(lambda: -math.inf)
         self._started_at = 0.0
         self._result: Result | None = None
 
@@ -79,30 +81,37 @@ class Check:
         self.ask()
         return time.monotonic() - latest.finished_at < BELIEVED_SECONDS
 
-    def still_fails(self) -> bool:
+    def still_fails(self, wait_seconds: float = DEADLINE_SECONDS) -> bool:
         """Returns whether the dependency is still down. For requests that cannot succeed without it.
 
-        Requests wait for a new result, up to the deadline: after a switchover, the load balancers release
+        Requests wait for a new result, up to `wait_seconds`: after a switchover, the load balancers release
         them all before the probe has reconnected. Once a wait has failed, only a few requests at a time wait,
         and the others use the last known result.
         """
         if self._latest(unless_slow=True).ok:
             return False
         has_slot = self._waiting.acquire(blocking=False)
-        if not has_slot and time.monotonic() < self._fail_fast_until:
+        if not has_slot and time.monotonic() < self._fail_fast_until[wait_seconds]:
             return self.is_known_to_fail()
         try:
-            deadline = time.monotonic() + DEADLINE_SECONDS
+            started_at = time.monotonic()
+            deadline = started_at + wait_seconds
             for _ in range(2):  # a running probe may have started before the recovery
                 self.ask(max_age_seconds=0)
                 self._idle.wait(max(0.0, deadline - time.monotonic()))
                 if self._latest(unless_slow=True).ok:
                     return False
-            self._fail_fast_until = time.monotonic() + 2 * DEADLINE_SECONDS  # outlasts the next wait
+            now = time.monotonic()
+            waited = now - started_at
+            self._fail_fast_until[wait_seconds] = now + waited + DEADLINE_SECONDS  # outlasts the next wait
             return True
         finally:
             if has_slot:
                 self._waiting.release()
+
+    @property
+    def detail(self) -> str:
+        return self._latest().detail
 
     def forget(self) -> None:
         self._result = None

@@ -1,6 +1,8 @@
+import logging
 from collections.abc import Callable
 
 from django.conf import settings
+from django.db import DEFAULT_DB_ALIAS, connections
 from django.http import HttpRequest, HttpResponse
 
 from forge import checks, errors, standby
@@ -15,6 +17,8 @@ CONTENT_SECURITY_POLICY = (
 )
 # These paths need no database, so they stay up while it is down.
 PATHS_WITHOUT_DATABASE = ("/stream",)
+
+log = logging.getLogger("forge.database")
 
 
 def response_headers(get_response: Handler) -> Handler:
@@ -34,19 +38,36 @@ def response_headers(get_response: Handler) -> Handler:
 def database_gate(get_response: Handler) -> Handler:
     """While the primary is known to be down, serves reads from a standby and returns 503 for the rest.
 
-    Requests first wait briefly for the primary to recover.
+    Reads first wait briefly for the primary to recover. Writes have no standby and no retry, so they wait
+    longer, both for the check and for their own connection.
 
     Without this gate, every thread would wait for the connect timeout and health checks would queue behind
     them. The load balancers would then remove every host from the pool, although none is faulty.
     """
 
     def middleware(request: HttpRequest) -> HttpResponse:
-        if request.path in PATHS_WITHOUT_DATABASE or not checks.database.still_fails():
+        if request.path in PATHS_WITHOUT_DATABASE:
             return get_response(request)
-        if not (standby.is_there() and only_reads(request)):
+        if not only_reads(request):
+            return write(request)
+        if not checks.database.still_fails():
+            return get_response(request)
+        if not standby.is_there():
             return errors.database_unavailable(request)
         with standby.reading():
             return get_response(request)
+
+    def write(request: HttpRequest) -> HttpResponse:
+        if checks.database.still_fails(checks.SWITCHOVER_SECONDS):
+            log.warning("write refused, the database check fails: %s", checks.database.detail)
+            return errors.database_unavailable(request)
+        connection = connections[DEFAULT_DB_ALIAS]  # this thread's own
+        config = connection.settings_dict
+        connection.settings_dict = checks.with_switchover_timeout(config)
+        try:
+            return get_response(request)
+        finally:
+            connection.settings_dict = config
 
     middleware.process_exception = answer_again
     return middleware

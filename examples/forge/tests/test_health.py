@@ -3,11 +3,13 @@ import threading
 from unittest import mock
 
 from django.conf import settings
-from django.db import OperationalError
-from django.test import SimpleTestCase, TestCase, override_settings
+from django.db import OperationalError, connection, connections
+from django.http import HttpResponse
+from django.test import RequestFactory, SimpleTestCase, TestCase, override_settings
 
 from forge import checks, health, standby
 from forge.health import Check, Scope
+from forge.middleware import database_gate
 
 OPERATOR = {"X-Forge-Operator": "the operators' secret"}
 
@@ -140,6 +142,25 @@ class Health(SimpleTestCase):
         threading.Timer(health.DEADLINE_SECONDS / 4, unblock.set).start()
         self.assertFalse(database.still_fails())
 
+    def test_write_waits_for_a_probe_that_a_read_gave_up_on(self):
+        database = self.checks[1]
+        unblock = self.answers["database"] = threading.Event()
+        self.addCleanup(unblock.set)
+        self.ready()
+        self.assertTrue(database.still_fails())
+        self.enterContext(mock.patch.object(database, "_waiting", threading.Semaphore(0)))  # no free slot
+        self.enterContext(mock.patch.object(checks, "database", database))
+        threading.Timer(1.5 * health.DEADLINE_SECONDS, unblock.set).start()
+        gate = database_gate(lambda _: HttpResponse(status=201))
+        self.assertEqual(gate(RequestFactory().post("/api/repositories")).status_code, 201)
+
+    def test_only_writes_get_the_connect_timeout_for_a_switchover(self):
+        self.enterContext(mock.patch.object(checks, "database", self.checks[1]))
+        self.enterContext(mock.patch.object(connections["default"], "settings_dict", settings.POSTGRESQL))
+        gate = database_gate(lambda _: connection.settings_dict["OPTIONS"]["connect_timeout"])
+        timeouts = [gate(RequestFactory().generic(method, "/")) for method in ("GET", "POST", "GET")]
+        self.assertEqual(timeouts, [2, 10, 2])
+
     def test_probe_from_before_a_recovery_is_repeated(self):
         database = self.checks[1]
         outcomes = [OperationalError("connection refused"), OperationalError("connection refused"), "fine"]
@@ -198,7 +219,7 @@ class SilentDatabaseTest(SimpleTestCase):
         self.assertFalse(probe_finished.is_set(), "readiness waited for it")
         self.assertTrue(probe_finished.wait(10), "the probe outlived its connect timeout")
         # Simulates a request whose wait has failed, and another one that still waits.
-        self.enterContext(mock.patch.object(checks.database, "_fail_fast_until", float("inf")))
+        self.enterContext(mock.patch.dict(checks.database._fail_fast_until, {health.DEADLINE_SECONDS: 1e99}))
         only_slot = self.enterContext(mock.patch.object(checks.database, "_waiting", threading.Lock()))
         only_slot.acquire()
         checks.database.ask(max_age_seconds=0)
