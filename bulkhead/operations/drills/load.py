@@ -28,6 +28,8 @@ STREAM_SECONDS = 4
 LONGEST_SECONDS = 1800
 # The most concurrent requests of one client. Each has a thread.
 MOST_AT_ONCE = 256
+# How much of an error response is reported.
+BODY_BYTES = 200
 # Requests alternate between the pools `web` and `api` of examples/forge.
 PATHS = ("/", "/api/repositories")
 
@@ -65,6 +67,7 @@ class Sample:
     server: str = ""  # that responded
     release: str = ""
     broken: bool = False  # the connection was lost too
+    detail: str = ""  # of an error response: its request ID and body
 
     @property
     def good(self) -> bool:
@@ -76,7 +79,8 @@ class Sample:
 
     def __str__(self) -> str:
         stamp = time.strftime("%H:%M:%S", time.gmtime(self.at))
-        return f"{stamp} {self.kind}: {self.said} {self.server} {self.release}".rstrip()
+        parts = (self.said, f"after {self.ended - self.at:.1f} s", self.server, self.release, self.detail)
+        return f"{stamp} {self.kind}: {' '.join(filter(None, parts))}"
 
 
 def everything(addresses: Sequence[str], *, writes: bool = False, pace: float = 1.0) -> list[Client]:
@@ -90,6 +94,14 @@ def everything(addresses: Sequence[str], *, writes: bool = False, pace: float = 
         Client(STREAM, targets, 0.1),  # one at a time
         *([Client(WRITE, targets, 0.5 / pace)] if writes else []),
     ]
+
+
+def _error_detail(headers: http.client.HTTPMessage, body: bytes) -> str:
+    """The ID for `bulkhead logs --request`, and the start of the body. That of an HTML page says nothing."""
+    parts = [f"request {request_id!r}" for request_id in headers.get_all("X-Request-ID", [])]
+    if body and headers.get_content_type() != "text/html":
+        parts.append(repr(body[:BODY_BYTES].decode(errors="replace")))
+    return " ".join(parts)
 
 
 class Load:
@@ -254,7 +266,7 @@ class Load:
         # A keep-alive connection already has its address.
         address = kept.host if kept is not None else client.addresses[number % len(client.addresses)]
         connection = kept
-        problem = server = release = ""
+        problem = server = release = detail = ""
         broken = False
         with self._lock:
             self.asked[client.kind] += 1
@@ -263,12 +275,14 @@ class Load:
                 self._database(address)
             else:
                 connection = kept or self._connection(address)
-                problem, server, release = self._request(connection, client.kind, number)
+                problem, server, release, detail = self._request(connection, client.kind, number)
                 broken = problem.startswith(CUT)
         # Any error that a client can get instead of a response.
         except (OSError, http.client.HTTPException) as error:
             problem, broken = f"{type(error).__name__}: {error}", True
-        self._add_sample(Sample(started, self._now(), client.kind, address, problem, server, release, broken))
+        self._add_sample(
+            Sample(started, self._now(), client.kind, address, problem, server, release, broken, detail)
+        )
         if connection is not None and (broken or client.kind not in (KEPT, WRITE)):
             connection.close()
             return None
@@ -282,8 +296,8 @@ class Load:
         name = public_name(self._inventory, address)
         return Connection(address, name, self._context, port=self._port, timeout_seconds=self._patience)
 
-    def _request(self, connection: Connection, kind: str, number: int) -> tuple[str, str, str]:
-        """Returns the response's error ("" if none), and the server and release that sent it."""
+    def _request(self, connection: Connection, kind: str, number: int) -> tuple[str, str, str, str]:
+        """Returns the response's error ("" if none), its server and release, and the error's detail."""
         expected = 200
         headers = {"Host": connection.name, "User-Agent": "bulkhead-load"}
         if kind == STREAM:
@@ -302,10 +316,10 @@ class Load:
         if response.status != expected and not (
             kind not in (STREAM, WRITE) and self._accepts(response.status)
         ):
-            return f"status {response.status}", server, release
+            return f"status {response.status}", server, release, _error_detail(response.headers, content)
         if kind == STREAM and not content.endswith(b"\nend\n"):
-            return f"{CUT} after {len(content)} bytes", server, release
-        return "", server, release
+            return f"{CUT} after {len(content)} bytes", server, release, ""
+        return "", server, release, ""
 
     def _accepts(self, status: int) -> bool:
         """Whether the status is acceptable from an application without a health check path."""

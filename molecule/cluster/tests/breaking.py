@@ -59,13 +59,14 @@ def require_nothing_lost(load: Load) -> None:
     """The error includes the hosts' logs from the first loss, because the hosts are gone when it is read."""
     if not load.losses:
         return
-    moment = load.losses[0].at
+    loss = load.losses[0]
     command = (
         "journalctl --utc --quiet --no-hostname --output=short-precise"
-        f" --since=@{moment - 3:.0f} --until=@{moment + 3:.0f}"
+        f" --since=@{loss.at - 3:.0f} --until=@{loss.ended + 1:.0f}"
         # Skip successful requests and logins, which are most of a journal.
         """ | grep -vE '"level": "info"|"event": "|sshd|sudo|systemd-logind|session-.*scope'"""
-        " | cut -c 8-300 | tail -n 15"
+        # A traceback is one long line, with the exception at its end.
+        r" | cut -c 8- | sed -E 's/^(.{250}).+(.{250})$/\1 ... \2/' | tail -n 40"
     )
     with Connections() as fresh:
         journals = fresh.each(
@@ -73,7 +74,7 @@ def require_nothing_lost(load: Load) -> None:
             lambda host: f"{host.name}:\n{fresh.run(host, command, check=False).stdout}",
             timeout_seconds=30,  # a host that was broken on purpose may never respond
         )
-    lines = [load.told, "nodes, 3 s before and after the first loss:", *map(str, journals.values())]
+    lines = [load.told, "journals around the first loss:", *map(str, journals.values())]
     raise AssertionError("\n".join(lines))
 
 

@@ -50,8 +50,10 @@ class Server(http.server.BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         self.rfile.read(int(self.headers["Content-Length"]))
         self.send_response(500 if self.wrong == "POST" else 201)
-        self.send_header("Content-Length", "0")
+        self.send_header("X-Request-ID", "0199-abcd")
+        self.send_header("Content-Length", "11")
         self.end_headers()
+        self.wfile.write(b"no database")
 
     def log_message(self, *_arguments: Any) -> None:
         pass
@@ -123,6 +125,13 @@ def test_losses_are_counted_by_kind(
     assert {loss.kind for loss in load.losses} == kinds, load.told
     assert all(error in loss.said for loss in load.losses), load.told
     assert f"lost {load.lost}" in load.told
+
+
+def test_summary_has_the_request_id_and_body_of_an_error(port: int, certificate: Path) -> None:
+    Server.wrong = "POST"
+    summary = loaded(port, certificate).told
+    assert "0199-abcd" in summary
+    assert "no database" in summary
 
 
 def test_a_server_that_closes_every_connection_loses_everything(certificate: Path) -> None:
