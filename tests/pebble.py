@@ -39,7 +39,7 @@ systemctl is-active --quiet pebble-dns || systemd-run --unit pebble-dns pebble-c
 echo '{configuration}' > {port}.json
 # Without random delays and rejected nonces. Every order is validated.
 systemctl is-active --quiet pebble-{port} || systemd-run --unit pebble-{port} \\
-    -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 -E PEBBLE_AUTHZREUSE=0 \\
+    -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 -E PEBBLE_AUTHZREUSE=0 -E PEBBLE_ALTERNATE_ROOTS=1 \\
     pebble -config /etc/pebble/{port}.json -dnsserver 127.0.0.1:8053
 """
 
@@ -78,9 +78,9 @@ class Pebble:
         shell(self.container, START.format(address=self.address, port=self.port, configuration=configuration))
         assert poll_until(self.root, seconds=60, poll_seconds=0.5), self.log()
 
-    def root(self) -> str:
-        """The root of the issued certificates, or nothing while pebble starts."""
-        url = f"https://{self.address}:{self.port + 1000}/roots/0"
+    def root(self, chain: int = 0) -> str:
+        """The root of the default (0) or the alternate (1) chain, or nothing while pebble starts."""
+        url = f"https://{self.address}:{self.port + 1000}/roots/{chain}"
         return shell(self.container, f"curl --silent --fail --cacert /etc/pebble/tls.crt {url} || true")
 
     def variables(self) -> dict[str, Any]:
@@ -98,14 +98,14 @@ class Pebble:
             script = f"others=$(grep -v ' {name}$' /etc/hosts); printf '%s\\n{lines}' \"$others\" >/etc/hosts"
             shell(container, script)
 
-    def revoke(self, load_balancer: str, name: str) -> None:
+    def revoke(self, load_balancer: str, name: str, directory_url: str = "") -> None:
         """Revokes the certificate of a container. Pebble then asks for its renewal through ARI."""
         shell(
             load_balancer,
             f"cp -r /var/lib/bulkhead-acme/*/{name}/lego /tmp/revoked && "
             "LEGO_CA_CERTIFICATES=/etc/bulkhead/acme/ca.crt "
-            f"lego --path /tmp/revoked --server {self.directory_url} --domains {name} revoke && "
-            "rm -r /tmp/revoked",
+            f"lego --path /tmp/revoked --server {directory_url or self.directory_url} "
+            f"--domains {name} revoke && rm -r /tmp/revoked",
         )
 
     def log(self) -> str:

@@ -17,6 +17,8 @@ FORMS = {
     "acme_directory_url": (r"https://[A-Za-z0-9.:\[\]-]+(/[!-~]*)?", "a URL that starts with https://"),
     "acme_email": (r"|[^\s@/,]+@[^\s@/,]+", "one email address"),
     "acme_dns_provider": (r"[a-z0-9-]*", "the code of a provider, as `lego dnshelp` lists it"),
+    "acme_profile": (r"[!-~]*", "the name of one of the CA's profiles, such as tlsserver"),
+    "acme_preferred_chain": (r"[^\x00-\x1f]*", "the common name of a root, such as ISRG Root X1"),
     "acme_dns_script": (r"(?s)|#!.*", "the text of a script that starts with #!"),
 }
 # Debian builds lego without these. `manual` needs a terminal.
@@ -30,6 +32,8 @@ UNAVAILABLE_PROVIDERS = (
     "porkbun",
     "vultr",
 )
+# lego rejects these among its global options.
+SUBCOMMAND_OPTIONS = {"profile": "acme_profile", "preferred-chain": "acme_preferred_chain"}
 # Each load balancer responds to the challenges of the others.
 SHARED = ("acme_enabled", "acme_account_key", "acme_dns_provider")
 
@@ -56,7 +60,7 @@ def _of_host(cluster: Cluster, host: str) -> Iterator[Problem]:
     def setting(name: str) -> Any:
         return plain(variables.get(name))
 
-    for rule in (_names, _forms, _account, _dns):
+    for rule in (_names, _forms, _account, _dns, _options):
         for name, message, hint in rule(setting):
             if not cluster.is_broken(name):
                 yield Problem(cluster.where(name, variables.get(name)), message, name, hint)
@@ -97,6 +101,14 @@ def _account(setting: Setting) -> Iterator[Mistake]:
     for name, other in (("acme_eab_key_id", "acme_eab_hmac_key"), ("acme_eab_hmac_key", "acme_eab_key_id")):
         if setting(other) and not setting(name):
             yield name, f"is missing, but {other} is set", "Set both, or neither."
+
+
+def _options(setting: Setting) -> Iterator[Mistake]:
+    options = setting("acme_lego_options")
+    for option in options if isinstance(options, list) else []:
+        flag = re.match(r"--?([a-z-]+)", str(option))
+        if flag and (variable := SUBCOMMAND_OPTIONS.get(flag[1])):
+            yield "acme_lego_options", f"{flag[0]} is not a global option of lego", f"Set {variable} instead."
 
 
 def _dns(setting: Setting) -> Iterator[Mistake]:

@@ -29,7 +29,7 @@ class PublicCertificate:
     not_after: float
     failing_since: float
     next_attempt: float
-    cause: str  # dns, ca, untrusted or timer
+    cause: str  # dns, address, ca, untrusted or timer
     error: str
 
     def code(self, now: float) -> Code | None:
@@ -86,7 +86,8 @@ def _message(code: Code, group: Sequence[PublicCertificate], now: float) -> str:
     if first.error:
         message += f": {first.error}"
     wait = int(min(row.next_attempt for row in group) - now)
-    return f"{message} (next attempt in {duration(wait)})" if first.cause == "ca" and wait > 0 else message
+    is_waiting = first.cause in ("ca", "address") and wait > 0
+    return f"{message} (next attempt in {duration(wait)})" if is_waiting else message
 
 
 def _hint(judge: Judge, row: PublicCertificate) -> str:
@@ -94,6 +95,7 @@ def _hint(judge: Judge, row: PublicCertificate) -> str:
     addresses = listed(judge.inventory.public_addresses)
     hints = {
         "dns": f"point {row.name} to {addresses}, then wait 15 min or run: {converge}",
+        "address": f"remove that address from the DNS records of {row.name}, or bring its host back",
         "untrusted": f"switch from the staging CA, or set acme_ca_certificate, then run: {converge}",
         "timer": converge,
     }

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import time
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 
 from bulkhead.node.acme import lego, self_check
@@ -19,8 +20,10 @@ FAILED_VALIDATIONS_PER_HOUR = 5
 CHECK_SECONDS = 6 * HOUR  # between requests for renewal information
 FIRST_DELAY_SECONDS = 1200  # times the number of load balancers: three attempts an hour in total
 MAX_DELAY_SECONDS = 24 * HOUR
+MAX_RATE_LIMIT_SECONDS = 7 * 24 * HOUR  # Let's Encrypt's longest period
+MAX_QUICK_RETRIES = 24  # without a limit, a silent address could get the account paused in two weeks
 # Causes, for the hints of `bulkhead status`.
-DNS, CA, UNTRUSTED = "dns", "ca", "untrusted"
+DNS, CA, UNTRUSTED, ADDRESS = "dns", "ca", "untrusted", "address"
 
 
 @dataclass(frozen=True)
@@ -29,11 +32,12 @@ class History:
 
     attempted_at: float = 0
     next_attempt: float = 0
-    failures: int = 0  # consecutive failures of lego
+    failures: int = 0  # consecutive failures of lego that double the delay
     failed_validations: tuple[float, ...] = ()  # the latest ones
     failing_since: float = 0
     cause: str = ""
     error: str = ""
+    quick_retries: int = 0  # failures since the last success that a silent address explains
 
     @classmethod
     def read(cls, settings: Settings, name: str) -> History:
@@ -72,7 +76,32 @@ class History:
         delay = min(FIRST_DELAY_SECONDS * load_balancers * 2**self.failures, MAX_DELAY_SECONDS)
         validations = (*self.failed_validations, *[now] * error.validated)[-FAILED_VALIDATIONS_PER_HOUR:]
         since = self.failing_since or now
-        return History(now, now + delay, self.failures + 1, validations, since, CA, str(error))
+        failed = replace(
+            self,
+            attempted_at=now,
+            failed_validations=validations,
+            failing_since=since,
+            cause=CA,
+            error=str(error),
+        )
+        if error.retry_at:
+            return replace(failed, next_attempt=min(error.retry_at, now + MAX_RATE_LIMIT_SECONDS))
+        return replace(failed, next_attempt=now + delay, failures=self.failures + 1)
+
+    def after_silence(
+        self, now: float, error: lego.LegoError, load_balancers: int, addresses: Sequence[str]
+    ) -> History:
+        """The CA picks one of the name's addresses, so the next attempt can succeed with nothing changed."""
+        message = f"DNS points to {', '.join(addresses)}, where port 80 does not respond; {error}"
+        failed = replace(self.after_failure(now, error, load_balancers), cause=ADDRESS, error=message)
+        if self.quick_retries >= MAX_QUICK_RETRIES:
+            return failed
+        return replace(
+            failed,
+            next_attempt=now + FIRST_DELAY_SECONDS * load_balancers,
+            failures=self.failures,
+            quick_retries=self.quick_retries + 1,
+        )
 
 
 def attempt_due(settings: Settings) -> None:
@@ -89,7 +118,8 @@ def attempt_due(settings: Settings) -> None:
 
 def _attempt(settings: Settings, name: str, history: History) -> History:
     started = time.time()
-    if settings.self_check and not settings.dns_provider and (problem := self_check.problem(settings, name)):
+    checks_itself = settings.self_check and not settings.dns_provider
+    if checks_itself and (problem := self_check.problem(settings, name)):
         return history.after_self_check(started, problem)
     # A host that crashes during every attempt must back off too.
     interrupted = lego.LegoError("the last attempt was interrupted")
@@ -97,5 +127,11 @@ def _attempt(settings: Settings, name: str, history: History) -> History:
     try:
         certificate = lego.obtain(settings, name)
     except lego.LegoError as error:
+        if (
+            checks_itself
+            and error.is_connection_failure
+            and (silent := self_check.silent_addresses(settings, name))
+        ):
+            return history.after_silence(time.time(), error, settings.load_balancers, silent)
         return history.after_failure(time.time(), error, settings.load_balancers)
     return history.after_success(time.time(), certificate.renew_at)

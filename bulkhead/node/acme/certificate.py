@@ -37,7 +37,7 @@ class Certificate:
                 ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(file, password="")
         except ssl.SSLError:
             return None
-        dates = _openssl("x509", "-noout", "-startdate", "-enddate", certificate=chain[0]).stdout.splitlines()
+        dates = _openssl("x509", "-noout", "-startdate", "-enddate", stdin=chain[0]).stdout.splitlines()
         not_before, not_after = (ssl.cert_time_to_seconds(line.partition("=")[2]) for line in dates)
         digest = hashlib.sha1(ssl.PEM_cert_to_DER_cert(chain[0]), usedforsecurity=False)
         return cls(pem, digest.hexdigest().upper(), not_before, not_after)
@@ -67,6 +67,11 @@ class Certificate:
         return reason[1] if reason else "openssl cannot verify it"
 
 
+def traditional_key(key: str) -> str:
+    """The key as SEC 1, because Debian 13's own lego cannot read PKCS #8. Unchanged if it is invalid."""
+    return _openssl("pkey", "-traditional", stdin=key).stdout or key
+
+
 @contextmanager
 def _in_file(text: str) -> Iterator[str]:
     """A temporary file that only this user can read."""
@@ -76,6 +81,6 @@ def _in_file(text: str) -> Iterator[str]:
         yield file.name
 
 
-def _openssl(*arguments: str, certificate: str = "") -> subprocess.CompletedProcess[str]:
+def _openssl(*arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
     command = ["openssl", *arguments]
-    return subprocess.run(command, input=certificate, capture_output=True, text=True, check=False)
+    return subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)

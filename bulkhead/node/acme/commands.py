@@ -9,8 +9,7 @@ import sys
 import time
 from typing import Any
 
-from bulkhead.node.acme import attempts, install
-from bulkhead.node.acme.certificate import Certificate
+from bulkhead.node.acme import attempts, install, lego
 from bulkhead.node.acme.settings import REPORT, REQUEST, SETTINGS, Settings, served_file
 from bulkhead.node.errors import Refusal
 
@@ -54,16 +53,27 @@ def install_issued() -> None:
 
 
 def export() -> None:
-    """Print the certificates and their keys, for a new load balancer."""
+    """Print the certificates and their keys, for another load balancer."""
     print(json.dumps(_served()))
 
 
+def list_missing() -> None:
+    """Print the names that have no valid certificate on this host."""
+    for name in install.missing(_settings()):
+        print(name)
+
+
 def import_missing() -> None:
-    """Read the output of `export`, and keep the certificates that this host lacks."""
-    exported = json.load(sys.stdin)
-    for name in _settings().names:
-        if not served_file(name).exists() and (certificate := Certificate.parse(exported.get(name, ""))):
-            install.store(name, certificate)
+    """Read the output of `export`, and serve the certificates that this host lacks."""
+    install.borrow(_settings(), json.load(sys.stdin))
+
+
+def account() -> None:
+    """Print the account's URL, for the parameter accounturi of a CAA record."""
+    url = lego.account_url(_settings())
+    if not url:
+        raise Refusal("this host has not registered the account yet. `bulkhead status` shows why")
+    print(url)
 
 
 COMMANDS = {
@@ -71,7 +81,9 @@ COMMANDS = {
     "obtain": obtain,
     "install": install_issued,
     "export": export,
+    "missing": list_missing,
     "import": import_missing,
+    "account": account,
 }
 
 

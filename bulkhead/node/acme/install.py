@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import fcntl
 import json
+import os
 import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -19,6 +23,41 @@ from bulkhead.node.load_balancers.haproxy_socket import ADMIN_SOCKET, NotRunning
 
 def install(settings: Settings) -> None:
     """Writes the files first, so that a reload or reboot loads them too. Completes an interrupted run."""
+    with _exclusive():
+        _install(settings)
+
+
+def missing(settings: Settings) -> list[str]:
+    """The names without a certificate that clients accept. That includes an expired one."""
+    served = {name: Certificate.read(served_file(name)) for name in settings.names}
+    return [
+        name
+        for name, certificate in served.items()
+        if not certificate or certificate.verification_error(name)
+    ]
+
+
+def borrow(settings: Settings, exported: Mapping[str, str]) -> None:
+    """Serves another load balancer's certificates for the missing names, until this host gets its own."""
+    with _exclusive():
+        for name in missing(settings):
+            if certificate := Certificate.parse(exported.get(name, "")):
+                store(name, certificate)
+        _install(settings)
+
+
+@contextmanager
+def _exclusive() -> Iterator[None]:
+    """The timer can run during a converge, and _install deletes every file that it has not read."""
+    directory = os.open(SERVED, os.O_RDONLY)
+    try:
+        fcntl.flock(directory, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(directory)
+
+
+def _install(settings: Settings) -> None:
     served: dict[str, Certificate] = {}
     report: dict[str, dict[str, Any]] = {}
     for name in settings.names:

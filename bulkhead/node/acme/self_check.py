@@ -21,13 +21,28 @@ ENVIRONMENT_HEADER = "X-Bulkhead-Environment"  # templates/haproxy/acme.cfg.j2
 def problem(settings: Settings, name: str) -> str:
     """Why the CA's request for the name would not reach this cluster, or nothing."""
     try:
-        records = socket.getaddrinfo(name, HTTP_PORT, type=socket.SOCK_STREAM)
+        return verdict(_responses(settings, name))
     except socket.gaierror as error:
         return f"the name has no address in DNS ({error.strerror})"
+
+
+def silent_addresses(settings: Settings, name: str) -> list[str]:
+    """The name's addresses that do not respond, among those on which a validation depends."""
+    try:
+        responses = _responses(settings, name)
+    except socket.gaierror:
+        return []
+    # Let's Encrypt falls back from IPv6 to IPv4, but never to a second address of the same family.
+    decisive = [address for address in responses if ":" not in address] or list(responses)
+    return [address for address in decisive if responses[address] is None]
+
+
+def _responses(settings: Settings, name: str) -> dict[str, str | None]:
+    records = socket.getaddrinfo(name, HTTP_PORT, type=socket.SOCK_STREAM)
     # /etc/hosts often maps the host's own name to loopback, which says nothing about DNS.
     addresses = {str(record[4][0]) for record in records}
     public = sorted(address for address in addresses if not ipaddress.ip_address(address).is_loopback)
-    return verdict({address: request(settings, name, address) for address in public[:MAX_ADDRESSES]})
+    return {address: request(settings, name, address) for address in public[:MAX_ADDRESSES]}
 
 
 def verdict(responses: Mapping[str, str | None]) -> str:

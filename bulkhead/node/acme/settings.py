@@ -29,6 +29,8 @@ class Settings:
     dns_provider: str = ""
     lego_options: Sequence[str] = ()
     lego_environment: Mapping[str, str] = field(default_factory=dict, repr=False)  # has secrets
+    profile: str = ""
+    preferred_chain: str = ""
 
     @classmethod
     def parse(cls, text: str) -> Settings:

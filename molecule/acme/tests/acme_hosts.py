@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import re
 import socket
 import ssl
 from typing import Any
 
+import rate_limiter
 import yaml
 from cryptography import x509
 
 from tests.lab_operator import STATE, container, on, run, status
-from tests.pebble import Pebble
+from tests.pebble import Pebble, shell
+from tests.scenario import wait_until
 
 ADDRESSES = {"lb1": "198.18.47.11", "lb2": "198.18.47.12"}
 SHOP, WWW = "shop.example", "www.shop.example"
@@ -24,14 +27,38 @@ def point(name: str, *addresses: str) -> None:
     PEBBLE.point(name, addresses or [*ADDRESSES.values()], [container(host) for host in ADDRESSES])
 
 
-def converge(*options: str, **variables: Any) -> str:
+def start_rate_limiter(orders: int) -> str:
+    """Returns the URL of a directory that accepts this many orders."""
+    port = 14002
+    run("podman", "cp", rate_limiter.__file__, f"{PEBBLE.container}:/etc/pebble/")
+    command = f"python3 /etc/pebble/rate_limiter.py {PEBBLE.address} {port} {PEBBLE.port}"
+    shell(
+        PEBBLE.container,
+        f"echo {orders} >{rate_limiter.ALLOWANCE}; systemd-run --unit rate-limiter {command}",
+    )
+    wait_until(lambda: shell(PEBBLE.container, f"ss -Htln sport = {port}"), 30, "the proxy listens")
+    return f"https://{PEBBLE.address}:{port}/dir"
+
+
+def orders() -> list[dict[str, Any]]:
+    """The orders that the rate limiter has received."""
+    log = shell(PEBBLE.container, "journalctl --sync; journalctl --output cat --unit rate-limiter")
+    return [json.loads(order) for order in re.findall(r"^order (.*)", log, re.MULTILINE)]
+
+
+def converge(*options: str, exit_code: int = 0, **variables: Any) -> str:
     """Converges with only these changes to the scenario's inventory. Returns the output."""
     CHANGES.write_text(yaml.safe_dump(variables))
-    return run("ansible-playbook", "playbooks/load_balancers.yml", "--diff", *options)
+    return run("ansible-playbook", "playbooks/load_balancers.yml", "--diff", *options, exit_code=exit_code)
 
 
 def changes(output: str) -> int:
     return sum(map(int, re.findall(r"changed=(\d+)", output)))
+
+
+def wait_for_boot(host: str) -> None:
+    states = "systemctl is-active haproxy bulkhead-acme.timer ssh || true"
+    wait_until(lambda: shell(container(host), states).split() == ["active"] * 3, 120, f"{host} has booted")
 
 
 def run_timer(*hosts: str) -> None:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import http.client
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from acme_hosts import (
     ADDRESSES,
     PEBBLE,
@@ -17,17 +19,22 @@ from acme_hosts import (
     connect,
     converge,
     is_from_cluster_ca,
+    orders,
     point,
     run_timer,
     serials,
     served,
+    start_rate_limiter,
+    wait_for_boot,
 )
+from cryptography import x509
+from rate_limiter import ALLOWANCE, RETRY_SECONDS
 
 from bulkhead.config import inventory, secrets
 from bulkhead.status import outside
-from tests.lab_operator import container, create_machines, destroy, on, run
+from tests.lab_operator import container, create_machines, destroy, on, run, status
 from tests.pebble import DNS_API_PORT, Pebble, shell
-from tests.scenario import wait_until
+from tests.scenario import only_long, wait_until
 
 LB1, LB2 = ADDRESSES.values()
 WORKERS = "pgrep --exact haproxy"
@@ -104,8 +111,7 @@ def test_certificates_survive_reloads_restarts_reboots_and_converges() -> None:
         on("lb1", f"systemctl {command} haproxy")
         assert serials(SHOP) == before
     run("podman", "restart", container("lb1"))
-    states = "systemctl is-active haproxy bulkhead-acme.timer ssh || true"
-    wait_until(lambda: shell(container("lb1"), states).split() == ["active"] * 3, 120, "lb1 has booted")
+    wait_for_boot("lb1")
     assert serials(SHOP) == before
     for name in (SHOP, WWW):
         point(name)  # a container's /etc/hosts does not survive
@@ -146,6 +152,95 @@ def test_failed_validations_stay_within_the_hourly_limit() -> None:
     assert "next attempt in" in finding["what"]
     assert is_from_cluster_ca(WWW)  # no longer in the list
     assert on("lb1", "ls /etc/bulkhead/acme/certificates") == f"{SHOP}.pem"
+
+
+def next_attempt_in(host: str, name: str) -> float:
+    (row,) = (row for row in status()["public_certificates"] if (row["host"], row["name"]) == (host, name))
+    return float(row["next_attempt"]) - time.time()
+
+
+@only_long
+def test_rate_limited_host_borrows_a_certificate_and_waits_for_the_ca() -> None:
+    name = "limited.shop.example"
+    point(name)
+    variables = {"acme_names": [name], "acme_directory_url": start_rate_limiter(orders=1)}
+    converge(**variables)
+    assert len(set(serials(name))) == 1
+    (notice,) = acme_findings()
+    assert notice["code"] == "acme_renewal_delayed"
+    assert "rateLimited" in notice["what"]
+    assert next_attempt_in(notice["subject"], name) == pytest.approx(RETRY_SECONDS, abs=600)
+    run_timer()
+    assert len(orders()) == 2
+    assert changes(converge(**variables)) == 0
+
+    shell(PEBBLE.container, f"echo 9 >{ALLOWANCE}")
+    on(notice["subject"], f"{PROGRAM} renew")
+    assert len(set(serials(name))) == 2
+    assert acme_findings() == []
+    (account,) = {on(host, f"{PROGRAM} account") for host in ADDRESSES}
+    assert account.startswith(variables["acme_directory_url"].replace("/dir", "/my-account/"))
+
+    # In the same test, because only the proxy sees the profile.
+    name, root = "chain.shop.example", PEBBLE.root(chain=1)
+    point(name)
+    (common_name,) = x509.load_pem_x509_certificate(root.encode()).subject
+    converge(
+        acme_names=[name],
+        acme_directory_url=variables["acme_directory_url"],
+        acme_ca_certificate=PEBBLE.variables()["acme_ca_certificate"] + root,
+        acme_preferred_chain=common_name.value,
+        acme_profile="tlsserver",
+        acme_lego_options=["--key-type", "ec384"],
+    )
+    first = served(LB1, name, root)
+    assert first.public_key().key_size == 384
+    PEBBLE.revoke(container("lb1"), name, variables["acme_directory_url"])
+    on("lb1", f"{PROGRAM} renew")
+    assert served(LB1, name, root) != first
+    assert [order.get("profile") for order in orders()[-4:]] == [None, *["tlsserver"] * 3]
+
+
+@only_long
+def test_dead_load_balancer_in_dns_is_named_and_does_not_double_the_delay() -> None:
+    name = "silent.shop.example"
+    point(name, LB2, LB1)  # pebble uses the first
+    run("podman", "stop", container("lb2"))
+    try:
+        converge("--limit", "lb1", acme_names=[SHOP, name])
+        on(
+            "lb1",
+            'sed -i \'s/"failed_validations": [^]]*]/"failed_validations": []/\' '
+            f"/var/lib/bulkhead-acme/*/{name}/history.json",
+        )  # as an hour later
+        on("lb1", f"{PROGRAM} renew")
+        (finding,) = acme_findings()
+        assert (finding["code"], finding["subject"]) == ("acme_certificate_missing", "lb1")
+        assert f"DNS points to {LB2}, where" in finding["what"]
+        assert "DNS records" in finding["hint"]
+        assert 0 < next_attempt_in("lb1", name) <= 2 * 1200
+        PEBBLE.point(name, [LB1])
+        assert f"{name}: installed" in on("lb1", f"{PROGRAM} renew")
+    finally:
+        run("podman", "start", container("lb2"))
+        wait_for_boot("lb2")
+        for other in (SHOP, WWW):
+            point(other)
+
+
+@only_long
+def test_converge_rejects_an_old_lego_only_if_it_cannot_work() -> None:
+    name = "old.shop.example"
+    point(name)
+    install = "apt-get install -qq --allow-downgrades --no-install-recommends lego/{}"
+    on("lb1", install.format("trixie"))
+    try:
+        assert "set acme_email" in " ".join(converge("--limit", "lb1", exit_code=2).split())
+        output = converge("--limit", "lb1", acme_names=[name], acme_email="ops@shop.example")
+        assert "lego 4.9.1" in output
+        assert served(LB1, name, PEBBLE.root())
+    finally:
+        on("lb1", install.format("trixie-backports"))
 
 
 def test_wildcard_by_dns_01_beside_an_operators_certificate() -> None:

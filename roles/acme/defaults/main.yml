@@ -23,6 +23,10 @@ acme_dns_provider: ""
 acme_dns_credentials: {}
 acme_dns_script: ""
 
+# Empty: the CA's defaults.
+acme_profile: ""
+acme_preferred_chain: ""
+
 acme_lego_options: []
 # The lego in Debian 13 does not support ARI, whose renewals are exempt from rate limits. Empty: the host's own mirror.
 acme_backports_url: ""

@@ -68,6 +68,14 @@ argument_specs:
         type: str
         default: ""
         description: Contents of the script that the provider `exec` runs. Every user on the host can read it.
+      acme_profile:
+        type: str
+        default: ""
+        description: Certificate profile of the CA, such as `tlsserver`. Applies from the next renewal.
+      acme_preferred_chain:
+        type: str
+        default: ""
+        description: Common name of the root whose chain to serve, if the CA offers it. Applies from the next renewal.
       acme_lego_options:
         type: list
         elements: str

@@ -1,6 +1,5 @@
 ---
-# A rebuilt host gets traffic as soon as HAProxy starts. It serves its peers' certificates until it has its own, which a
-# rate limit can delay for days.
+# A host serves its peers' certificates until it has its own, which a rate limit can delay for days.
 - name: Read the other load balancers' certificates
   ansible.builtin.command:
     cmd: "{{ __acme_program }} export"

@@ -37,6 +37,7 @@
         mode: "0644"
   register: __acme_files
 
+# It gets traffic as soon as HAProxy starts, which is before it can obtain any.
 - name: Borrow certificates for a new load balancer
   ansible.builtin.include_tasks: borrow.yml
   when: __acme_directory ~ '/certificates' in __acme_files.changed_paths and not ansible_check_mode

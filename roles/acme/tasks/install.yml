@@ -35,3 +35,31 @@
 - name: Install lego
   bulkhead_packages:
     name: [lego, openssl]
+
+# If backports has no lego 4, the pin selects the old one in Debian 13. Debian's builds may not know their own version.
+- name: Read lego's version
+  ansible.builtin.command:
+    argv: [dpkg-query, --show, lego]
+  register: __acme_lego_package
+  changed_when: false # only reads
+  failed_when: false # a dry run has not installed it
+  check_mode: false
+
+- name: Check that this lego supports the settings
+  ansible.builtin.assert:
+    that: __acme_lego_version is version('5', '<') and __acme_lego_lacks | length == 0
+    quiet: true
+    fail_msg: >-
+      {{ inventory_hostname }}: lego {{ __acme_lego_version }} cannot obtain certificates with these settings.
+      To fix that,
+      {{ __acme_lego_lacks | map(attribute='workaround') | join(' and ') ~ ', or ' if __acme_lego_lacks else ''
+      }}{{ __acme_lego_hint }}.
+  when: __acme_lego_version != ''
+
+- name: Report a lego without ARI
+  bulkhead_warning:
+    lines:
+      - >-
+        lego {{ __acme_lego_version }} does not replace revoked certificates, and rate limits can refuse its renewals.
+        To fix that, {{ __acme_lego_hint }}.
+  when: __acme_lego_version != '' and __acme_lego_version is version('4.20', '<')

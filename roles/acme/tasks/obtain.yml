@@ -16,6 +16,17 @@
   changed_when: "': installed' in __acme_renewal.stdout"
   when: not ansible_check_mode
 
+- name: List the names without a valid certificate
+  ansible.builtin.command:
+    cmd: "{{ __acme_program }} missing"
+  register: __acme_missing
+  changed_when: false # only reads
+  when: not ansible_check_mode
+
+- name: Borrow their certificates
+  ansible.builtin.include_tasks: borrow.yml
+  when: __acme_missing.stdout | default('') != ''
+
 - name: Report missing certificates
   bulkhead_warning:
     lines: "{{ __acme_renewal.stderr_lines }}"

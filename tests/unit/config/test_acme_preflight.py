@@ -24,6 +24,8 @@ def test_valid_or_disabled() -> None:
         "acme_dns_credentials": {"HETZNER_API_TOKEN": "t", "HETZNER_TTL": 60},
     }
     assert places() == places(acme_names=["*.example.org", "xn--bcher-kva.example"], **dns) == set()
+    issuance = {"acme_profile": "tlsserver", "acme_preferred_chain": "ISRG Root X1"}
+    assert places(acme_lego_options=["--key-type", "rsa2048", "--dns.disable-cp"], **issuance) == set()
     assert places(acme_enabled=False, acme_account_key="", public_names=[]) == set()
 
 
@@ -39,6 +41,10 @@ def test_valid_or_disabled() -> None:
         ({"acme_directory_url": "http://ca.example/dir"}, "acme_directory_url"),
         ({"acme_email": "a/b@example.org"}, "acme_email"),
         ({"acme_ca_certificate": "files/root.pem"}, "acme_ca_certificate"),
+        ({"acme_profile": "tls server"}, "acme_profile"),
+        ({"acme_preferred_chain": "ISRG Root X1\n"}, "acme_preferred_chain"),
+        ({"acme_lego_options": ["--profile=tlsserver"]}, "acme_lego_options"),
+        ({"acme_lego_options": ["--preferred-chain", "ISRG Root X1"]}, "acme_lego_options"),
         ({"acme_eab_hmac_key": "hunter2"}, "acme_eab_key_id"),
         ({"acme_dns_provider": "cloudflare"}, "acme_dns_provider"),
         ({"acme_dns_credentials": {"TOKEN": "hunter2"}}, "acme_dns_provider"),

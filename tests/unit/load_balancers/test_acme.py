@@ -1,21 +1,37 @@
 """The decisions of the ACME program: backoff, the self-check, and what it takes from lego."""
 
+import json
+import os
+import socket
 import threading
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.serialization import Encoding, load_pem_private_key
 
 from bulkhead.config import secrets
-from bulkhead.node.acme import lego, self_check
+from bulkhead.node.acme import certificate as certificates
+from bulkhead.node.acme import install, lego, self_check
+from bulkhead.node.acme import settings as paths
 from bulkhead.node.acme.attempts import CHECK_SECONDS, HOUR, History
 from bulkhead.node.acme.certificate import Certificate
 from bulkhead.node.acme.settings import Settings
+from bulkhead.node.load_balancers import haproxy_socket
 
 SETTINGS = Settings(["shop.example"], "https://ca.example/dir", "key", "print", "production", 3)
 START, DAY, TIMER_SECONDS = 1_800_000_000, 24 * HOUR, 900
 INVALID = lego.LegoError("invalid authorization", validated=True)
+RATE_LIMIT = (
+    "2027/01/15 08:00:00 [WARN] retry: acme: error: 429 :: urn:ietf:params:acme:error:rateLimited :: "
+    "too many certificates (5) already issued for this exact set of identifiers in the last 168h0m0s, "
+    "retry after 2027-01-16 18:00:00 UTC: see https://letsencrypt.org/docs/rate-limits/"
+)
 
 
 def failed_validations(load_balancers: int, seconds: int, step: int, *, requested: bool) -> list[int]:
@@ -38,6 +54,48 @@ def test_converging_every_minute_stays_within_the_hourly_limit(load_balancers: i
 def test_a_year_of_failures_does_not_pause_the_account() -> None:
     times = failed_validations(3, 365 * DAY, TIMER_SECONDS, requested=False)
     assert 3 * 365 <= len(times) < 1152
+
+
+@pytest.mark.parametrize("load_balancers", [1, 2, 3, 4, 5])
+def test_silent_address_keeps_the_delay_short_within_both_limits(load_balancers: int) -> None:
+    history, times = History(), []
+    for now in range(START, START + 180 * DAY, TIMER_SECONDS):
+        if history.is_due(now, 0, load_balancers):
+            history = history.after_silence(now, INVALID, load_balancers, ["192.0.2.3"])
+            times.append(now)
+    assert times[12] - START <= 12 * (1200 * load_balancers + TIMER_SECONDS)
+    assert max(sum(start <= at < start + HOUR for at in times) for start in times) * load_balancers <= 5
+    assert len(times) * load_balancers < 1152
+    assert "192.0.2.3" in history.error
+
+
+@pytest.mark.parametrize(
+    ("retry_in", "wait"), [(600, 600), (34 * HOUR, 34 * HOUR), (400 * DAY, 7 * DAY), (-1, -1)]
+)
+def test_rate_limit_sets_the_next_attempt(retry_in: int, wait: int) -> None:
+    error = lego.LegoError("rateLimited", retry_at=START + retry_in)
+    assert History(failures=3).after_failure(START, error, 3).next_attempt == START + wait
+
+
+def test_lego_is_stopped_when_it_sleeps_at_a_rate_limit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "lego").write_text(f"#!/bin/sh\necho '{RATE_LIMIT}' >&2\nexec sleep 60\n")
+    (tmp_path / "lego").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.setattr(paths, "STATE", tmp_path)
+    with pytest.raises(lego.LegoError, match="rateLimited") as raised:
+        lego.obtain(SETTINGS, "shop.example")
+    assert (raised.value.retry_at, raised.value.validated) == (START + 34 * HOUR, False)
+
+
+def test_impossible_retry_time_is_ignored() -> None:
+    assert lego.retry_time(RATE_LIMIT.replace("-01-16", "-13-16")) == 0
+
+
+def test_rate_limit_is_not_hidden_by_the_nonce_of_legos_retry() -> None:
+    log = f"{RATE_LIMIT}\n2027/01/15 08:00:30 urn:ietf:params:acme:error:badNonce :: invalid nonce\n"
+    assert lego.last_error(log).startswith("the CA reports rateLimited")
 
 
 def test_request_skips_the_backoff_after_an_error_without_validation() -> None:
@@ -85,6 +143,23 @@ def test_self_check_tolerates_a_dead_address_but_not_a_foreign_one(
     assert bool(self_check.verdict(responses)) == blocks
 
 
+@pytest.mark.parametrize(
+    ("responses", "silent"),
+    [
+        ({"192.0.2.1": "", "192.0.2.2": None}, ["192.0.2.2"]),
+        ({"192.0.2.1": "", "2001:db8::1": None}, []),
+        ({"2001:db8::1": "", "2001:db8::2": None}, ["2001:db8::2"]),
+    ],
+)
+def test_silent_ipv6_address_counts_only_without_ipv4(
+    responses: dict[str, str | None], silent: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    records = [(0, 0, 0, "", (address, 80)) for address in responses]
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: records)
+    monkeypatch.setattr(self_check, "request", lambda _settings, _name, address: responses[address])
+    assert self_check.silent_addresses(SETTINGS, "shop.example") == silent
+
+
 @pytest.fixture
 def responder(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     class Handler(BaseHTTPRequestHandler):
@@ -130,3 +205,40 @@ def test_only_pem_blocks_with_a_matching_key_are_a_certificate() -> None:
     assert certificate.verification_error("shop.example")
     for text in ("", chain, key, chain + secrets.authority_key()):
         assert Certificate.parse(text) is None
+
+
+def self_signed(days_left: int) -> str:
+    key, now = secrets.authority_key(), datetime.now(UTC)
+    private = load_pem_private_key(key.encode(), None)
+    subject = x509.Name.from_rfc4514_string(f"CN=shop.example,O={days_left}")
+    start, expiry = now - timedelta(days=90), now + timedelta(days=days_left)
+    builder = x509.CertificateBuilder(subject, subject, private.public_key(), 1, start, expiry)
+    return builder.sign(private, hashes.SHA256()).public_bytes(Encoding.PEM).decode() + key
+
+
+@pytest.mark.parametrize(
+    ("own", "peer", "result"),
+    [(None, 80, 80), (-1, 80, 80), (30, 80, 30), (-1, -2, -1), (None, -2, None), (None, None, None)],
+)
+def test_only_a_missing_or_expired_certificate_is_replaced_by_a_peers_valid_one(
+    own: int | None, peer: int | None, result: int | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pems = {days: self_signed(days) for days in (own, peer) if days}
+    served, file = tmp_path / "served", tmp_path / "served/shop.example.pem"
+    served.mkdir()
+    (tmp_path / "ca.crt").write_text("".join(pems.values()))
+    monkeypatch.setattr(certificates, "CA_FILE", tmp_path / "ca.crt")
+    monkeypatch.setattr(paths, "STATE", tmp_path / "state")
+    monkeypatch.setattr(paths, "SERVED", served)
+    monkeypatch.setattr(install, "SERVED", served)
+    monkeypatch.setattr(install, "REPORT", tmp_path / "report.json")
+    monkeypatch.setattr(install, "ADMIN_SOCKET", str(tmp_path / "admin.sock"))
+    monkeypatch.setattr(haproxy_socket, "LOCK_FILE", tmp_path / "lock")
+    if own:
+        file.write_text(pems[own])
+    install.borrow(SETTINGS, {"shop.example": pems[peer]} if peer else {})
+    assert (file.read_text() if file.exists() else None) == pems.get(result)
+    is_valid = (result or 0) > 0
+    assert install.missing(SETTINGS) == ([] if is_valid else ["shop.example"])
+    report = json.loads(install.REPORT.read_text())
+    assert (report["names"]["shop.example"]["not_after"] > report["written_at"]) == is_valid

@@ -55,6 +55,13 @@ def test_one_finding_with_the_cause_for_all_hosts(
     assert len(report.data()["public_certificates"]) == 4
 
 
+def test_silent_address_has_the_next_attempt_and_a_hint_about_dns() -> None:
+    names = {"shop.example": state(None, 0.1) | {"cause": "address", "next_attempt": time.time() + 3600}}
+    (finding,) = view(inventory(), facts(lb1=replace(facts().nodes["lb1"], acme=names))).findings
+    assert "next attempt" in finding.what
+    assert "DNS records of shop.example" in finding.hint
+
+
 def test_enabled_but_not_converged() -> None:
     (finding,) = view(inventory(acme_enabled=True), facts()).findings
     assert (finding.code, finding.subject) == ("acme_certificate_missing", "lb1,lb2")
