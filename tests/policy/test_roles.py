@@ -93,6 +93,21 @@ def test_notified_handlers_exist() -> None:
     assert named <= known
 
 
+def test_waits_have_a_deadline() -> None:
+    """`retries` limits the attempts, not their duration. It is only for repeating a change a few times."""
+    files = [*ROOT.glob("roles/*/tasks/*.yml"), *ROOT.glob("roles/*/handlers/*.yml")]
+    tasks = [task for path in files for task in walk(load(path))]
+    plays = [play for path in ROOT.glob("playbooks/*.yml") for play in load(path)]
+    sections = ("pre_tasks", "tasks", "post_tasks", "handlers")
+    tasks += [task for play in plays for section in sections for task in walk(play.get(section, []))]
+    repeated = {task["name"]: task.get("retries") for task in tasks if {"until", "retries"} & task.keys()}
+    assert repeated == {
+        "Add the new member to the cluster": 15,
+        "Remove the old broker's replicas": 20,
+        "Switch the broker to the new cookie": 5,
+    }, "Wait with bulkhead_wait, which has a deadline."
+
+
 def walk(tasks: list[dict[str, Any]]) -> list[dict[str, Any]]:
     flat = []
     for task in tasks:

@@ -34,9 +34,14 @@
     __etcd_initial_state: existing
     __etcd_initial_members: "{{ __etcd_member.members | default(etcd_members) }}"
 
-- name: Start the new member and wait until it has joined
-  ansible.builtin.systemd_service:
-    name: etcd.service
-    enabled: true
-    state: restarted
-    daemon_reload: true
+- name: Start the new member
+  block:
+    - name: Start the new member and wait until it has joined
+      ansible.builtin.systemd_service:
+        name: etcd.service
+        enabled: true
+        state: restarted
+        daemon_reload: true
+  rescue:
+    - name: Find out why the member has not joined
+      ansible.builtin.include_tasks: unhealthy.yml

@@ -28,16 +28,21 @@
     loop_var: __etcd_joining
   when: inventory_hostname == __etcd_joining and not __etcd_bare and __etcd_joins
 
-- name: Wait until the member is healthy
-  ansible.builtin.uri:
-    url: "{{ __etcd_client_url }}/health"
-    ca_path: "{{ etcd_pki_directory }}/ca.crt"
-    return_content: true
+- name: Check the member that was started
   when: not __etcd_bare and __etcd_start is changed
-  register: __etcd_health
-  until: __etcd_health.content | default('') is search('"health":"true"') # JSON with another content type
-  retries: "{{ etcd_wait_seconds }}"
-  delay: 1
+  block:
+    # Without a quorum, etcd accepts connections and does not respond.
+    - name: Wait until the member is healthy
+      bulkhead_wait:
+        uri:
+          url: "{{ __etcd_client_url }}/health"
+          ca_path: "{{ etcd_pki_directory }}/ca.crt"
+          return_content: true
+        until: result.content is search('"health":"true"') # JSON with another content type
+        seconds: "{{ etcd_wait_seconds }}"
+  rescue:
+    - name: Find out why the member is not healthy
+      ansible.builtin.include_tasks: unhealthy.yml
 
 - name: Record that the cluster exists
   bulkhead_files:

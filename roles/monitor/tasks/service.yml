@@ -12,17 +12,15 @@
 
 # Prometheus replays its write-ahead log first, which can take minutes.
 - name: Wait until both are ready
-  ansible.builtin.uri:
-    url: https://{{ monitor_address | host_and_port(item) }}/-/ready
-    ca_path: "{{ __monitor_client_tls.ca_file }}"
-    client_cert: "{{ __monitor_client_tls.cert_file }}"
-    client_key: "{{ __monitor_client_tls.key_file }}"
-    use_proxy: false
+  bulkhead_wait:
+    uri:
+      url: https://{{ monitor_address | host_and_port(item) }}/-/ready
+      ca_path: "{{ __monitor_client_tls.ca_file }}"
+      client_cert: "{{ __monitor_client_tls.cert_file }}"
+      client_key: "{{ __monitor_client_tls.key_file }}"
+      use_proxy: false
+    seconds: 360
   loop: [9093, 9090]
-  register: __monitor_ready
-  until: __monitor_ready.status == 200
-  retries: 180
-  delay: 1
   when: not ansible_check_mode
   tags: covered
 

@@ -93,4 +93,4 @@ postgres_pki_directory: /etc/bulkhead/pki
 postgres_pki_group: bulkhead-pki
 
 # Maximum time for a start, a clone, a switchover or a restart before the run fails. Raise it to clone large databases.
-postgres_wait_seconds: 180
+postgres_wait_seconds: 300

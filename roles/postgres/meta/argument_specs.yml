@@ -215,5 +215,5 @@ argument_specs:
         description: Group that can read node.key.
       postgres_wait_seconds:
         type: int
-        default: 180
+        default: 300
         description: Maximum time for a start, a clone, a switchover or a restart before the run fails.

@@ -17,11 +17,10 @@
 
 # Patroni writes this file after it has applied the settings, and knows which of them need a restart.
 - name: Wait until all members have applied them
-  ansible.builtin.slurp:
-    src: "{{ __postgres_data_directory }}/patroni.dynamic.json"
-  register: __postgres_applied
+  bulkhead_wait:
+    slurp:
+      src: "{{ __postgres_data_directory }}/patroni.dynamic.json"
+    until: __postgres_stored | combine(__postgres_cluster_settings, recursive=true) == __postgres_stored
+    seconds: "{{ postgres_wait_seconds }}"
   vars:
-    __postgres_stored: "{{ __postgres_applied.content | default('') | b64decode | default('{}', true) | from_json }}"
-  until: __postgres_stored | combine(__postgres_cluster_settings, recursive=true) == __postgres_stored
-  retries: "{{ postgres_wait_seconds }}"
-  delay: 1
+    __postgres_stored: "{{ result.content | b64decode | default('{}', true) | from_json }}"

@@ -11,13 +11,15 @@
          | map(attribute='name') }}
   block:
     - name: Wait until all other members can take over
-      ansible.builtin.uri:
-        url: "{{ __postgres_rest_url }}/cluster"
-        ca_path: "{{ postgres_pki_directory }}/ca.crt"
+      bulkhead_wait:
+        uri:
+          url: "{{ __postgres_rest_url }}/cluster"
+          ca_path: "{{ postgres_pki_directory }}/ca.crt"
+        until: >-
+          result.json.members | default([]) | selectattr('state', 'equalto', 'streaming')
+          | selectattr('role', 'in', ['quorum_standby', 'sync_standby']) | length == postgres_members | length - 1
+        seconds: "{{ postgres_wait_seconds // 3 }}"
       register: __postgres_now
-      until: __postgres_standbys | length == postgres_members | length - 1
-      retries: "{{ postgres_wait_seconds // 3 }}"
-      delay: 1
       failed_when: false # the next task reports the missing members
 
     - name: Refuse the restart if a member is missing or Patroni is paused
@@ -62,15 +64,15 @@
       no_log: true
 
     - name: Wait until another member is the primary
-      ansible.builtin.uri:
-        url: "{{ __postgres_rest_url }}/cluster"
-        ca_path: "{{ postgres_pki_directory }}/ca.crt"
-      register: __postgres_successor
-      until: >-
-        __postgres_successor.json.members | default([]) | selectattr('role', 'equalto', 'leader')
-        | selectattr('state', 'equalto', 'running') | rejectattr('name', 'equalto', inventory_hostname) | length == 1
-      retries: "{{ postgres_wait_seconds // 2 }}"
-      delay: 2
+      bulkhead_wait:
+        uri:
+          url: "{{ __postgres_rest_url }}/cluster"
+          ca_path: "{{ postgres_pki_directory }}/ca.crt"
+        until: >-
+          result.json.members | default([]) | selectattr('role', 'equalto', 'leader')
+          | selectattr('state', 'equalto', 'running') | rejectattr('name', 'equalto', inventory_hostname) | length == 1
+        seconds: "{{ postgres_wait_seconds }}"
+        delay: 2
       when: __postgres_hand_over is not skipped
 
     - name: Restart the primary without a switchover
@@ -98,14 +100,13 @@
       when: inventory_hostname not in __postgres_leads or not __postgres_leader_first
 
     - name: Wait until the member is back
-      ansible.builtin.uri:
-        url: "{{ __postgres_rest_url }}/patroni"
-        ca_path: "{{ postgres_pki_directory }}/ca.crt"
-        status_code: [200, 503]
-      register: __postgres_back
-      until: >-
-        __postgres_back.json.state | default('') == 'running'
-        and (__postgres_back.json.role == 'primary'
-        or __postgres_back.json.replication_state | default('') == 'streaming')
-      retries: "{{ postgres_wait_seconds // 2 }}"
-      delay: 2
+      bulkhead_wait:
+        uri:
+          url: "{{ __postgres_rest_url }}/patroni"
+          ca_path: "{{ postgres_pki_directory }}/ca.crt"
+          status_code: [200, 503]
+        until: >-
+          result.json.state | default('') == 'running'
+          and (result.json.role == 'primary' or result.json.replication_state | default('') == 'streaming')
+        seconds: "{{ postgres_wait_seconds }}"
+        delay: 2

@@ -22,17 +22,18 @@
 
 # The first member creates the database, and the others clone it.
 - name: Wait until the cluster has a primary
-  ansible.builtin.uri:
-    url: "{{ __postgres_rest_url }}/cluster"
-    ca_path: "{{ postgres_pki_directory }}/ca.crt"
+  bulkhead_wait:
+    uri:
+      url: "{{ __postgres_rest_url }}/cluster"
+      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+    until: >-
+      result.json.members | default([]) | selectattr('role', 'equalto', 'leader')
+      | selectattr('state', 'equalto', 'running') | length == 1
+    seconds: "{{ postgres_wait_seconds }}"
+    delay: 2
   check_mode: false # read-only, and needed by later tasks
   when: not __postgres_bare
   register: __postgres_cluster
-  until: >-
-    __postgres_cluster.json.members | default([]) | selectattr('role', 'equalto', 'leader')
-    | selectattr('state', 'equalto', 'running') | length == 1
-  retries: "{{ postgres_wait_seconds // 2 }}"
-  delay: 2
   tags: covered
 
 # A standby that is still being cloned has no catalogs to show yet. The next converge then runs this play again.
@@ -54,33 +55,33 @@
 
 # A standby that is running but not streaming may have lost its primary.
 - name: Wait until this member is the primary or a streaming standby
-  ansible.builtin.uri:
-    url: "{{ __postgres_rest_url }}/cluster"
-    ca_path: "{{ postgres_pki_directory }}/ca.crt"
+  bulkhead_wait:
+    uri:
+      url: "{{ __postgres_rest_url }}/cluster"
+      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+    until: >-
+      result.json.members | default([]) | selectattr('name', 'equalto', inventory_hostname)
+      | selectattr('state', 'equalto', 'streaming') | length == 1
+      or result.json.members | default([]) | selectattr('name', 'equalto', inventory_hostname)
+      | selectattr('role', 'equalto', 'leader') | selectattr('state', 'equalto', 'running') | length == 1
+    seconds: "{{ postgres_wait_seconds }}"
+    delay: 2
   check_mode: false # read-only, and needed by later tasks
   when: not __postgres_bare
   register: __postgres_cluster
-  until: >-
-    __postgres_cluster.json.members | default([]) | selectattr('name', 'equalto', inventory_hostname)
-    | selectattr('state', 'equalto', 'streaming') | length == 1
-    or __postgres_cluster.json.members | default([]) | selectattr('name', 'equalto', inventory_hostname)
-    | selectattr('role', 'equalto', 'leader') | selectattr('state', 'equalto', 'running') | length == 1
-  retries: "{{ postgres_wait_seconds // 2 }}"
-  delay: 2
   tags: covered
 
 # Retries, because Patroni reopens this listener for a new certificate and closes its connections.
 - name: Read the settings of the cluster
-  ansible.builtin.uri:
-    url: "{{ __postgres_rest_url }}/config"
-    ca_path: "{{ postgres_pki_directory }}/ca.crt"
+  bulkhead_wait:
+    uri:
+      url: "{{ __postgres_rest_url }}/config"
+      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+    seconds: "{{ __postgres_ha_loop_deadline_seconds }}"
   check_mode: false # read-only
   when: not __postgres_bare
   run_once: true
   register: __postgres_config
-  until: __postgres_config is success
-  retries: 10
-  delay: 1
   tags: covered
 
 - name: Change the settings of the cluster
@@ -91,15 +92,14 @@
 
 # Asks Patroni instead of using a handler, because the need for a restart may come from an earlier run.
 - name: Find members that need a restart
-  ansible.builtin.uri:
-    url: "{{ __postgres_rest_url }}/patroni"
-    ca_path: "{{ postgres_pki_directory }}/ca.crt"
+  bulkhead_wait:
+    uri:
+      url: "{{ __postgres_rest_url }}/patroni"
+      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+    seconds: "{{ __postgres_ha_loop_deadline_seconds }}"
   check_mode: false # read-only
   when: not __postgres_bare
   register: __postgres_self
-  until: __postgres_self is success
-  retries: 10
-  delay: 1
   tags: covered
 
 - name: Restart members that need it

@@ -9,10 +9,8 @@
   register: __postgres_last_round
 
 - name: Wait for Patroni's next HA loop
-  ansible.builtin.uri: *ask_patroni
-  register: __postgres_round
-  until: >-
-    __postgres_round.json.dcs_last_seen | default(0)
-    > __postgres_last_round.json.dcs_last_seen + postgres_loop_wait_seconds + 1
-  retries: "{{ 6 * postgres_loop_wait_seconds }}"
-  delay: 1
+  bulkhead_wait:
+    uri: *ask_patroni
+    until: >-
+      result.json.dcs_last_seen | default(0) > __postgres_last_round.json.dcs_last_seen + postgres_loop_wait_seconds + 1
+    seconds: "{{ __postgres_ha_loop_deadline_seconds }}"

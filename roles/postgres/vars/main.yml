@@ -58,3 +58,6 @@ __postgres_wal_keep_megabytes: "{{ postgres_kept_wal_megabytes // 2 }}"
 __postgres_seen: "{{ (__postgres_after.json | default(__postgres_cluster.json)).members }}"
 __postgres_leader: "{{ __postgres_seen | selectattr('role', 'equalto', 'leader') | map(attribute='name') | first }}"
 __postgres_is_leader: "{{ __postgres_leader == inventory_hostname }}"
+
+# For what Patroni does within two or three HA loops, also on a busy host.
+__postgres_ha_loop_deadline_seconds: "{{ 60 + 6 * postgres_loop_wait_seconds }}"

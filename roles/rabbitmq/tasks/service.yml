@@ -18,18 +18,24 @@
   when: inventory_hostname == __rabbitmq_joining and not ansible_check_mode and __rabbitmq_joins
 
 - name: Wait until all brokers of this run are in the cluster
-  ansible.builtin.command:
-    argv: ["{{ __rabbitmq_member_program }}", status]
+  bulkhead_wait:
+    command:
+      argv: ["{{ __rabbitmq_member_program }}", status]
+    until: >-
+      (result.stdout | from_json).running | default([])
+      is superset(__rabbitmq_looked_at | map('regex_replace', '^', 'rabbit@'))
+    seconds: "{{ rabbitmq_wait_seconds }}"
+    delay: 3
   check_mode: false # read-only
-  changed_when: false
   run_once: true
   when: not __rabbitmq_bare and not (ansible_check_mode and __rabbitmq_joins)
   register: __rabbitmq_cluster
-  until: >-
-    (__rabbitmq_cluster.stdout | from_json).running | default([])
-    is superset(__rabbitmq_looked_at | map('regex_replace', '^', 'rabbit@'))
-  retries: "{{ rabbitmq_wait_seconds // 5 }}"
-  delay: 3
+  tags: covered
+
+- name: Let later converges check the cluster's members and feature flags
+  bulkhead_check:
+    output_of: "{{ __rabbitmq_member_program }} status"
+  run_once: true
 
 # RabbitMQ 4.0 creates clusters with Mnesia. The feature flag needs all brokers, so a run with only some of them leaves
 # it to a later one.
