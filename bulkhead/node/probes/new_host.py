@@ -13,6 +13,7 @@ import shutil
 import socket
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -66,12 +67,17 @@ def is_reachable(peer: str) -> bool:
     try:
         socket.create_connection((address, int(port)), CONNECT_SECONDS).close()
     except ConnectionRefusedError:
-        return True  # its sshd listens elsewhere
+        return True  # nothing listens yet, but no firewall dropped the packet
     except OSError:
         return False
     return True
 
 
+def unreachable(peers: list[str]) -> list[str]:
+    with ThreadPoolExecutor(len(peers)) as threads:
+        results = threads.map(is_reachable, peers)
+        return [peer for peer, is_open in zip(peers, results, strict=True) if not is_open]
+
+
 if __name__ == "__main__":
-    peers = sys.argv[1:]
-    print(json.dumps([peer for peer in peers if not is_reachable(peer)] if peers else facts()))
+    print(json.dumps(unreachable(sys.argv[1:]) if sys.argv[1:] else facts()))

@@ -31,7 +31,13 @@ def confirm(hosts: Sequence[Host], connections: Connections, *, yes: bool) -> No
     print("These SSH host keys are unknown:")
     for host, key in unknown:
         print(f"  {host.name}  {key.get_name()} {key.fingerprint}")
-    print("To verify one, run on its console: cat /etc/ssh/ssh_host_*_key.pub | ssh-keygen -lf -", flush=True)
+    print(
+        "To verify one, find it in the boot log that the provider shows. Or run on the host's console:",
+        "  cat /etc/ssh/ssh_host_*_key.pub | ssh-keygen -lf -",
+        "If no account has a password for the console, use the provider's password reset.",
+        sep="\n",
+        flush=True,
+    )
     screen.confirm("Trust them?", yes=yes)
     for host, key in unknown:
         _record(route_to(host), key)

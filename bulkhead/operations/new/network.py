@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from collections.abc import Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
+from typing import Any
 
 from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.ssh_settings import Route, route_to
+from bulkhead.config.defaults import completed
 from bulkhead.config.inventory import Host
+from bulkhead.config.problem import listed
+from bulkhead.config.tiers import POOLS, TIERS
 from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.operations.layout import groups_for
 from bulkhead.operations.new.survey import PROBE, PROBE_SECONDS, Facts
 
 
@@ -19,6 +25,34 @@ from bulkhead.operations.new.survey import PROBE, PROBE_SECONDS, Facts
 class Addresses:
     by_host: Mapping[str, str]
     network: IPv4Network | None  # None: the hosts share no private network
+
+
+@dataclass(frozen=True)
+class Link:
+    """The TCP ports of one address, as probed from another."""
+
+    source: str
+    target: str
+    purposes: Mapping[int, str]
+    blocked: Set[int]
+
+    @property
+    def is_down(self) -> bool:
+        return self.blocked == set(self.purposes)
+
+    def describe_blocked(self) -> str:
+        if self.is_down:
+            return "no port is reachable"
+        by_purpose: defaultdict[str, list[int]] = defaultdict(list)
+        for port in sorted(self.blocked):
+            by_purpose[self.purposes[port]].append(port)
+        lines = (f"{_port_list(ports)} ({purpose})" for purpose, ports in by_purpose.items())
+        return "\n    ".join(["these TCP ports are blocked", *lines])
+
+
+def _port_list(ports: Sequence[int]) -> str:
+    is_range = len(ports) > 2 and ports[-1] - ports[0] == len(ports) - 1
+    return f"{ports[0]}-{ports[-1]}" if is_range else ", ".join(map(str, ports))
 
 
 def parse(option: str) -> IPv4Network:
@@ -65,28 +99,80 @@ def _default_interfaces(choice: Addresses, hosts: Mapping[str, Facts]) -> int:
     )
 
 
+def internal_ports(application: Mapping[str, Any]) -> dict[int, str]:
+    """The TCP ports on which the application's tiers accept each other, and their purposes."""
+    groups = [*groups_for(application), "builders"]
+    pools = [pool["port"] for pool in completed(application)["pools"].values()]
+    purposes: dict[int, str] = {}
+    for group in groups:
+        for port in TIERS[group].ports:
+            # The application reaches the load balancers' ports on its own host.
+            is_local = group == "load_balancers" and group not in port.sources
+            if port.protocol == "tcp" and not is_local:
+                numbers = (
+                    pools if port.variable == POOLS else range(port.first, (port.last or port.first) + 1)
+                )
+                purposes |= dict.fromkeys(numbers, port.purpose)
+    return purposes
+
+
 def first_connected(
-    choices: Sequence[Addresses], hosts: Sequence[Host], connections: Connections
+    choices: Sequence[Addresses],
+    hosts: Sequence[Host],
+    connections: Connections,
+    ports: Mapping[int, str] | None = None,
 ) -> Addresses:
-    """The first choice in which every host reaches the SSH port of all others."""
-    failures = []
+    """The first choice in which every host reaches all others, on their SSH port and on `ports`."""
+    failures: list[str] = []
     for choice in choices:
-        if not (missing := _missing_links(choice, hosts, connections)):
+        links = _links(choice, hosts, connections, ports or {})
+        if not any(link.blocked for link in links):
             return choice
-        failures += missing
+        failures += _failures(links)
+        if not any(link.is_down for link in links):
+            # The next choice would silently move the cluster's traffic to a public network.
+            break
     raise RefusedError(
         "\n- ".join(["The hosts cannot reach each other. No project was created.", *failures]),
-        hint="Attach them to one private network, or let the provider's firewall pass their traffic.",
+        hint="Attach them to one private network, and allow all traffic between them in the provider's "
+        "firewall or security group. Check the hosts' own firewalls too.",
     )
 
 
-def _missing_links(choice: Addresses, hosts: Sequence[Host], connections: Connections) -> list[str]:
-    def unreachable(host: Host) -> list[str]:
-        peers = [f"{choice.by_host[peer.name]}:{route_to(peer).port}" for peer in hosts if peer is not host]
-        return list(PROBE.json(connections, host, *peers, seconds=PROBE_SECONDS)) if peers else []
+def _links(
+    choice: Addresses, hosts: Sequence[Host], connections: Connections, ports: Mapping[int, str]
+) -> list[Link]:
+    def probe(host: Host) -> list[Link]:
+        peers = {
+            choice.by_host[peer.name]: {**ports, route_to(peer).port: "SSH"}
+            for peer in hosts
+            if peer is not host
+        }
+        targets = [f"{address}:{port}" for address, purposes in peers.items() for port in purposes]
+        failed = PROBE.json(connections, host, *targets, seconds=PROBE_SECONDS) if targets else []
+        source = choice.by_host[host.name]
+        return [
+            Link(source, address, purposes, {port for port in purposes if f"{address}:{port}" in failed})
+            for address, purposes in peers.items()
+        ]
 
-    results = answers_of(connections.each(hosts, unreachable), doing="The network test")
-    return [f"{name} cannot reach {', '.join(peers)}" for name, peers in results.items() if peers]
+    results = answers_of(connections.each(hosts, probe), doing="The network test")
+    return [link for links in results.values() for link in links]
+
+
+def _failures(links: Sequence[Link]) -> list[str]:
+    """A line for each set of blocked ports, which is usually the same between all hosts."""
+    by_ports: defaultdict[str, list[Link]] = defaultdict(list)
+    for link in links:
+        if link.blocked:
+            by_ports[link.describe_blocked()].append(link)
+    lines = []
+    for ports, affected in by_ports.items():
+        if len(affected) == len(links):
+            lines.append(f"between {listed(dict.fromkeys(link.source for link in links))}: {ports}")
+        else:
+            lines.append(f"{', '.join(f'from {link.source} to {link.target}' for link in affected)}: {ports}")
+    return lines
 
 
 def public_address(route: Route, facts: Facts) -> str:

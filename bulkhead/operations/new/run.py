@@ -109,7 +109,8 @@ def _members(
     with Connections(connect_timeout_seconds=host_keys.CONNECT_SECONDS) as connections:
         host_keys.confirm(hosts, connections, yes=yes)
         facts = survey.survey(hosts, connections, application)
-        addresses = network.first_connected(network.candidates(facts, required_network), hosts, connections)
+        choices = network.candidates(facts, required_network)
+        addresses = network.first_connected(choices, hosts, connections, network.internal_ports(application))
     members = [_member(host, facts[host.name], addresses.by_host[host.name]) for host in hosts]
     return members, addresses.network
 

@@ -25,9 +25,11 @@ MIN_MEMORY_MEGABYTES = 1800  # a build needs a 2 GB host, of which the kernel ke
 # reserve below which queued WAL is dropped (postgres_reserved_disk_megabytes).
 MIN_DISK_GIGABYTES = 10
 PUBLIC_PORTS = {80, 443}
+# Safe to repeat after a failure.
 ADD_USER = (
-    "apt-get update && apt-get install -y sudo python3 && useradd -m -s /bin/bash deploy "
-    "&& cp -r ~/.ssh ~deploy && chown -R deploy: ~deploy/.ssh "
+    "apt-get update && apt-get install -y sudo python3 python3-apt iproute2 "
+    "&& (getent passwd deploy || useradd -m -s /bin/bash deploy) && mkdir -p -m 700 ~deploy/.ssh "
+    "&& cat ~/.ssh/authorized_keys >>~deploy/.ssh/authorized_keys && chown -R deploy: ~deploy/.ssh "
     '&& echo "deploy ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/deploy'
 )
 
@@ -57,10 +59,12 @@ class Facts:
 def refuse_root(hosts: Sequence[Host]) -> None:
     for host in hosts:
         if route_to(host).user == "root":
+            ssh = ssh_command(host)
             raise RefusedError(
                 f"{host.name} would log in as root, and a converge disables that login.",
                 hint=f"Use an account with sudo: --hosts USER@{host.address}. To create one on each host:\n"
-                f"  {ssh_command(host)} '{ADD_USER}'",
+                f"  {ssh} '{ADD_USER}'\n"
+                f"  If root has only a password, first run: ssh-copy-id {ssh.removeprefix('ssh ')}",
             )
 
 

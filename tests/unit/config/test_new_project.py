@@ -1,5 +1,6 @@
 """`bulkhead new`: its options, host keys, choice of addresses, and the project that it writes."""
 
+import fnmatch
 import json
 import os
 import subprocess
@@ -219,12 +220,39 @@ def test_required_network() -> None:
         network.candidates(hosts, IPv4Network("10.0.0.0/8"))
 
 
+def test_internal_ports_depend_on_the_application() -> None:
+    plain = network.internal_ports({"pools": {"web": {}, "api": {"port": 9001}}})
+    assert sorted(plain) == [2379, 2380, 5432, 6432, 8001, 8008, 8432, 8433, 8434, 9001, 9999, 10000]
+    added = network.internal_ports({"queues": {"default": {}}, "cache": True}).keys() - plain.keys()
+    assert added == {4369, 5671, 6379, 25672, *range(35672, 35683)}
+
+
+def choose_network(monkeypatch: pytest.MonkeyPatch, *blocked: str) -> network.Addresses:
+    """From a private and a public network. `blocked` has patterns of ADDRESS:PORT."""
+
+    def probe(_connections: Connections, _host: object, *targets: str, **_: object) -> list[str]:
+        return [target for pattern in blocked for target in fnmatch.filter(targets, pattern)]
+
+    monkeypatch.setattr(network, "PROBE", mock.Mock(json=probe))
+    choices = network.candidates(provider({"9.9.9.N": "eth0", "10.0.0.N": "eth1"}, "10.0.0.0/16"))
+    hosts = options.hosts("host1,host2,host3")
+    return network.first_connected(choices, hosts, Connections(), {2380: "etcd", 5432: "PostgreSQL"})
+
+
 def test_network_without_connectivity_is_skipped(monkeypatch: pytest.MonkeyPatch) -> None:
-    private, public = network.candidates(provider({"9.9.9.N": "eth0", "10.0.0.N": "eth1"}, "10.0.0.0/16"))
-    monkeypatch.setattr(network, "_missing_links", lambda choice, *_: ["blocked"] * (choice is private))
-    assert network.first_connected([private, public], [], Connections()) is public
-    with pytest.raises(RefusedError, match="blocked"):
-        network.first_connected([private], [], Connections())
+    assert choose_network(monkeypatch).by_host["host1"] == "10.0.0.1"
+    assert choose_network(monkeypatch, "10.0.0.3:*").by_host["host1"] == "9.9.9.1"
+    with pytest.raises(RefusedError, match=r"(?s)10\.0\.0\.3.*9\.9\.9\.3.*5432"):
+        choose_network(monkeypatch, "10.*", "*:5432")
+
+
+def test_blocked_private_port_is_named_although_the_public_one_is_open(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    with pytest.raises(RefusedError, match=r"(?s)from 10\.0\.0\.1 to 10\.0\.0\.2.*2380") as error:
+        choose_network(monkeypatch, "10.0.0.2:2380")
+    assert "5432" not in error.value.message
+    assert "to 10.0.0.3" not in error.value.message
 
 
 @pytest.mark.parametrize(
