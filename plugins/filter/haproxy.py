@@ -13,6 +13,7 @@ from typing import Any
 from ansible.errors import AnsibleFilterError
 
 from bulkhead.config.balancing import haproxy_internal_connections, haproxy_max_connections
+from bulkhead.config.tiers import TIERS
 from bulkhead.node.application.health import host_header
 from bulkhead.preflight.certificates import problems_of_pair
 
@@ -53,6 +54,16 @@ def haproxy_pools(application: Mapping[str, Any], servers: Sequence[Mapping[str,
         }
         for name, pool in application["pools"].items()
     ]
+
+
+def haproxy_has_port_conflict(application: Mapping[str, Any], ssh_port: int | str) -> bool:
+    """Whether a TCP pool's public port may be in use on a load balancer's own addresses."""
+    pools = application["pools"].values()
+    taken = {int(ssh_port), *(pool["port"] for pool in pools)}
+    taken |= {
+        number for tier in TIERS.values() for port in tier.all_ports for number in (port.first, port.last)
+    }
+    return any(pool.get("listen_port") in taken for pool in pools)
 
 
 def _without_nulls(route: Mapping[str, Any]) -> dict[str, Any]:
@@ -192,6 +203,7 @@ class FilterModule:
     def filters(self) -> dict[str, Callable[..., Any]]:
         return {
             "haproxy_pools": haproxy_pools,
+            "haproxy_has_port_conflict": haproxy_has_port_conflict,
             "haproxy_routes": haproxy_routes,
             "haproxy_queue_limit": haproxy_queue_limit,
             "haproxy_hard_stop_seconds": haproxy_hard_stop_seconds,

@@ -42,7 +42,10 @@ def route_on(host: str) -> str:
 @only_long
 @pytest.mark.usefixtures("floating_ip")
 def test_script_moves_the_address_when_its_owner_dies() -> None:
-    site = Site(inventory.load())
+    hosts = inventory.load()
+    site = Site(hosts)
+    for host in hosts.hosts("load_balancers"):
+        assert site.request("GET", "/", host.node_address), "DNS may still have this address"
     bulkhead("lb.failback", "--yes")
     assert route_on("host2") == f"{ADDRESS} host2"
     try:

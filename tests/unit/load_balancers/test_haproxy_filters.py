@@ -135,3 +135,9 @@ def test_given_certificate_is_one_secret_file_with_its_key() -> None:
     assert (entry["path"], entry["content"]) == ("/etc/c/a.pem", "C\nK\n")
     assert entry["secret"] is True
     assert entry["mode"] == "0600"
+
+
+@pytest.mark.parametrize(("port", "expected"), [(2222, False), (22, True), (8002, True), (5432, True)])
+def test_public_port_that_only_a_vip_has_free(port: int, expected: bool) -> None:
+    application = {"pools": {"web": {"port": 8001}, "git": {"port": 8002, "listen_port": port}}}
+    assert filters.haproxy_has_port_conflict(application, "22") is expected

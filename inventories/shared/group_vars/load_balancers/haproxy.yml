@@ -6,9 +6,13 @@ haproxy_load_balancers: "{{ groups[load_balancers_group] | node_servers(hostvars
 # A provider may translate a host's public address, and its load balancer may use the private one. So a host without
 # VIPs listens on all of its own.
 haproxy_public_addresses: >-
-  {{ cluster_vips | addresses_of_kind('public') if cluster_vips
-     else ['0.0.0.0', '::'] if own_public_addresses else ['127.0.0.1'] }}
-haproxy_health_path: "{{ '' if cluster_vips else '/_bulkhead/health' }}"
+  {{ ['0.0.0.0', '::'] if own_public_addresses or __haproxy_keeps_own_addresses
+     else cluster_vips | addresses_of_kind('public') if cluster_vips else ['127.0.0.1'] }}
+haproxy_health_path: "{{ '' if cluster_vips and not __haproxy_keeps_own_addresses else '/_bulkhead/health' }}"
+# A floating IP is added to a live site, whose DNS records still have the hosts' own addresses.
+__haproxy_keeps_own_addresses: >-
+  {{ floating_ip_script | default('', true) | length > 0
+     and not application | described | haproxy_has_port_conflict(ansible_port | default(22)) }}
 haproxy_internal_addresses: "{{ internal_addresses }}"
 haproxy_pools: >-
   {{ application | described | haproxy_pools(groups[app_servers_group] | node_servers(hostvars)) }}
