@@ -2,7 +2,17 @@
 
 from __future__ import annotations
 
+import re
+
 from bulkhead.renamed import renamed
+
+# Control characters other than tab and line feed, and bidirectional overrides.
+_CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
+
+
+def escaped(text: str) -> str:
+    """The lines with escapes such as \\x1b for characters that a terminal would interpret."""
+    return _CONTROL.sub(lambda match: match[0].encode("unicode_escape").decode(), text.replace("\r\n", "\n"))
 
 
 @renamed(mend="hint")
@@ -12,6 +22,7 @@ class Error(Exception):
     exit_code = 4
 
     def __init__(self, message: str, *, hint: str = "") -> None:
+        message, hint = escaped(message), escaped(hint)  # they may quote the output of a build or a release
         super().__init__(message)
         self.message = message
         self.reason = message  # the message without the host's name
@@ -62,7 +73,7 @@ class HostError(FailedError):
     def __init__(self, host: str, message: str, *, hint: str = "") -> None:
         super().__init__(f"{host}: {message}", hint=hint)
         self.host = host
-        self.reason = message
+        self.reason = escaped(message)
 
 
 class UnreachableError(HostError):

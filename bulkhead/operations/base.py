@@ -11,12 +11,13 @@ from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions, locked
 from bulkhead.config.inventory import Inventory
+from bulkhead.errors import escaped
 from bulkhead.terminal import screen
 
 
 def print_line(line: str) -> None:
     """Prints without wrapping, so that a command can be copied from the screen in one piece."""
-    screen.console().print(line, markup=False, soft_wrap=True)
+    screen.console().print(escaped(line), markup=False, soft_wrap=True)
 
 
 @dataclass(frozen=True)

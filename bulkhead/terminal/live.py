@@ -14,6 +14,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from bulkhead.errors import escaped
 from bulkhead.terminal import screen
 
 REFRESH_PER_SECOND = 4
@@ -128,6 +129,7 @@ class View:
                 self._say(f"{self._clock()}  {_rate(per_second, errors)}")
 
     def say(self, line: str) -> None:
+        line = escaped(line)
         live = self._live
         if live is not None:
             # Without the lock: printing takes rich's own lock, and rich's refreshing thread takes both in the

@@ -17,7 +17,7 @@ import fabric
 from invoke.exceptions import Exit
 from rich.console import Console
 
-from bulkhead.errors import CancelledError, Error, RefusedError, SettingsError
+from bulkhead.errors import CancelledError, Error, RefusedError, SettingsError, escaped
 from bulkhead.terminal import signals
 
 P = ParamSpec("P")
@@ -192,7 +192,9 @@ class Steps:
         prefix = f"{host}  " if host else ""
         # No wrapping, so that each message stays on one line in a log.
         self._output.print(
-            f"{number:>{width}} {clock(self.elapsed_seconds)}  {prefix}{text}", markup=False, soft_wrap=True
+            escaped(f"{number:>{width}} {clock(self.elapsed_seconds)}  {prefix}{text}"),
+            markup=False,
+            soft_wrap=True,
         )
 
 

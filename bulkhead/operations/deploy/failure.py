@@ -10,7 +10,7 @@ from pathlib import Path
 from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host, store_of
 from bulkhead.config.private_file import replace_private
-from bulkhead.errors import HostError
+from bulkhead.errors import HostError, escaped
 from bulkhead.node.cause import Cause, find_cause
 from bulkhead.operations.deploy.store import newest_only
 from bulkhead.renamed import renamed
@@ -51,7 +51,7 @@ def _keep(host: Host, action: str, output: str) -> Path | None:
     file = folder / f"{stamp}-{host.name}-{action}.txt"
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        replace_private(file, output)
+        replace_private(file, escaped(output))
         newest_only(folder, "*.txt", KEPT_FILES)
     except OSError:
         return None

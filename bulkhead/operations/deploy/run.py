@@ -24,6 +24,7 @@ from bulkhead.errors import (
     HeldError,
     PartialError,
     SettingsError,
+    escaped,
 )
 from bulkhead.operations.base import Operation
 from bulkhead.operations.deploy import live_release, outside, prune
@@ -61,7 +62,7 @@ T = TypeVar("T")
 
 
 def to_screen(line: str) -> None:
-    print(line, flush=True)
+    print(escaped(line), flush=True)
 
 
 @renamed(wish="request")

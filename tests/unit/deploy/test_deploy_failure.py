@@ -9,8 +9,12 @@ from cluster_fakes import inventory
 
 from bulkhead.cluster.connections import Result
 from bulkhead.config import places
-from bulkhead.errors import HostError
+from bulkhead.errors import CommandError, HostError
+from bulkhead.operations.base import print_line
 from bulkhead.operations.deploy.failure import failure
+from bulkhead.operations.deploy.run import to_screen
+from bulkhead.terminal.live import View
+from bulkhead.terminal.screen import Steps
 
 FAILURES = Path(__file__).with_name("failures")
 APPLIED = "".join(f"  Applying shop.{number:04}_change... OK\n" for number in range(200))
@@ -67,3 +71,27 @@ def test_short_output_is_shown_unchanged(project: Path) -> None:
 def test_unknown_error_falls_back_to_the_programs_message() -> None:
     lines = "\n".join(["one", "two", "three", "release: it took over 900 s and was stopped"])
     assert "failed: it took over 900 s and was stopped\n" in failed(lines).message
+
+
+CONTROL = "\x1b]0;title\x07\x9b2J\u202e"
+ESCAPED = r"\x1b]0;title\x07\x9b2J\u202e"
+
+
+@pytest.mark.parametrize("lines", [1, 10])
+def test_escape_sequences_reach_neither_the_error_nor_its_file(project: Path, lines: int) -> None:
+    error = failed(f"release: {CONTROL}\n" * lines)
+    files = [file.read_text() for file in project.glob(".releases/failures/*")]
+    for text in (str(error), error.reason, *files):
+        assert ESCAPED in text
+        assert text.replace("\n", "").isprintable()
+
+
+def test_escape_sequences_in_a_commands_output_are_escaped() -> None:
+    assert ESCAPED in str(CommandError("app1", "release list", 1, CONTROL))
+
+
+def test_escape_sequences_in_progress_lines_are_escaped(capsys: pytest.CaptureFixture[str]) -> None:
+    """Notes of a build, and the output of migrations and checks."""
+    for say in (to_screen, print_line, View([]).say, Steps(1).note):
+        say(CONTROL)
+        assert capsys.readouterr().out.endswith(f"{ESCAPED}\n")
