@@ -359,6 +359,9 @@ class Network:
                 data, sender = self.socket.recvfrom(LONGEST_MESSAGE)
             except (TimeoutError, OSError):
                 continue
+            # Any user of a peer can send from its address, but its guard or witness occupies this port.
+            if sender[1] != self.port:
+                continue
             with contextlib.suppress(ValueError, KeyError, TypeError, AttributeError):  # not one of ours
                 self.take(guard, self.names.get(sender[0], ""), json.loads(data))
 

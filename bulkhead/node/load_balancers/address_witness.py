@@ -1,7 +1,7 @@
 """Relays VIP ownership between load balancers: address-witness OWN-ADDRESS PORT ADDRESS...
 
 Each load balancer sends its addresses many times a second, and gets those of the others with their age. The
-witness decides nothing and forgets an address after a few seconds. It responds only to the hosts ADDRESS...
+witness decides nothing and forgets an address after a few seconds. It responds only to PORT of each ADDRESS.
 """
 
 from __future__ import annotations
@@ -48,7 +48,8 @@ def main(arguments: list[str]) -> int:
         service.bind((own_address, int(port)))
         while True:
             data, sender = service.recvfrom(LONGEST_MESSAGE)
-            if sender[0] not in allowed:
+            # Any user of a load balancer can send from its address, but its guard occupies this port.
+            if sender[0] not in allowed or sender[1] != int(port):
                 continue
             try:
                 response = board.answer(json.loads(data), time.clock_gettime(time.CLOCK_BOOTTIME))

@@ -15,6 +15,7 @@ import pytest
 
 from bulkhead.node.load_balancers import address_guard as guard_program
 from bulkhead.node.load_balancers import address_witness as witness_program
+from tests.scenario import wait_until
 
 Claim = guard_program.Claim
 
@@ -410,3 +411,48 @@ def three_peers(*cut: str) -> dict[str, set[str]]:
 )
 def test_three_load_balancers_are_witnesses_of_each_other(cut: tuple[str, ...], blocked: list[str]) -> None:
     assert three_peers(*cut) == {name: {V} for name in blocked}
+
+
+def udp(address: str, port: int = 0) -> socket.socket:
+    bound = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    bound.bind((address, port))
+    bound.settimeout(0.2)
+    return bound
+
+
+def claim(node: str) -> bytes:
+    return json.dumps({"node": node, "owns": {V: 1.0}}).encode()
+
+
+def test_guard_ignores_claims_from_other_ports() -> None:
+    with udp("127.0.0.2") as peer, udp("127.0.0.2") as other_user:
+        port = peer.getsockname()[1]
+        settings = {"node": "lb1", "address": "127.0.0.1", "port": port}
+        network = guard_program.Network({**settings, "peers": {"lb2": "127.0.0.2"}, "witnesses": {}})
+        guard = guard_program.Guard("lb1", ["lb2"], [], [V], 0.0)
+        with network.socket:
+            for sender, heard in ((other_user, []), (peer, ["lb2"])):
+                sender.sendto(claim("lb2"), ("127.0.0.1", port))
+                network.listen(guard, 0.2)
+                assert list(guard.newest) == heard
+
+
+def test_witness_ignores_claims_from_other_ports() -> None:
+    def relayed() -> dict[str, Any] | None:
+        other_user.sendto(claim("lb2"), ("127.0.0.1", port))
+        guard.sendto(claim("lb1"), ("127.0.0.1", port))
+        try:
+            return dict(json.loads(guard.recv(1000)))
+        except TimeoutError:  # it is still starting
+            return None
+
+    with udp("127.0.0.2") as guard, udp("127.0.0.2") as other_user:
+        port = guard.getsockname()[1]
+        program = f"import sys, {witness_program.__name__} as witness; witness.main(sys.argv[1:])"
+        command = [sys.executable, "-c", program, "127.0.0.1", str(port), "127.0.0.2"]
+        with subprocess.Popen(command, cwd=ROOT) as witness:
+            try:
+                wait_until(relayed, 30, "the witness's response")
+                assert relayed() == {"claims": {}}
+            finally:
+                witness.kill()
