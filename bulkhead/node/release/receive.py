@@ -98,15 +98,26 @@ def require_inside(top: pathlib.Path, folder: str) -> None:
             name = f"{folder}/{entry.name}"
             if entry.is_symlink():
                 target = os.readlink(entry.path)
-                inside = not os.path.isabs(target) and (
-                    os.path.normpath(f"{folder}/{target}").partition("/")[0] == release
-                )
-                if not inside and target != INTERPRETER:
+                if target != INTERPRETER and not stays_inside(top, folder, target):
                     raise Refusal(f"the archive's link {name!r} points to {target!r}, outside of {release}/")
+                # Root writes its own files there, and would follow the link.
+                if folder == release:
+                    raise Refusal(f"the archive's entry {name!r} is a link; build the release again")
             elif entry.is_dir():
                 require_inside(top, name)
             elif not entry.is_file():
                 raise Refusal(f"the archive's entry {name!r} is not a file, directory or symbolic link")
+
+
+def stays_inside(top: pathlib.Path, folder: str, target: str) -> bool:
+    """Whether a link in `folder` points into its release, also after the release is moved."""
+    path = folder
+    for part in target.split("/"):
+        # After another link, `..` is the parent of that link's target.
+        if part == ".." and os.path.islink(top / path):
+            return False
+        path = os.path.normpath(f"{path}/{part}")
+    return not os.path.isabs(target) and path.partition("/")[0] == folder.partition("/")[0]
 
 
 def require_for_this_host(node: Node, release: str, tree: pathlib.Path, archive: str) -> None:
