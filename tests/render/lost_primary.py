@@ -1,8 +1,9 @@
 """Runs a rendered load balancer with stand-ins for the application and Patroni, and loses the primary.
 
-    lost_primary.py DIRECTORY [--holds-reads | --for-good]
+    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress]
 
 Prints the responses' statuses as JSON. A request that reaches the application without a primary gets 500.
+With --progress, keeps the primary and prints the table `progress` at each stage of a slow request.
 """
 
 import http.client
@@ -21,13 +22,26 @@ from pathlib import Path
 DIRECTORY = Path(sys.argv[1])
 APPLICATION_PORT, PATRONI_PORT = 8101, 8008
 has_primary = threading.Event()
+stages = threading.Barrier(2, timeout=60)  # the request for /slow pauses between two waits
 
 
 class StandIn(http.server.BaseHTTPRequestHandler):
     def respond(self) -> None:
+        if self.path == "/slow":
+            self.respond_slowly()
+            return
         self.send_response(200 if has_primary.is_set() or self.path == "/readyz" else 500)
         self.send_header("Content-Length", "0")
         self.end_headers()
+
+    def respond_slowly(self) -> None:
+        stages.wait()
+        stages.wait()
+        self.send_response(200)
+        self.send_header("Content-Length", "1")
+        self.end_headers()
+        stages.wait()
+        self.wfile.write(b".")
 
     do_GET = do_POST = do_OPTIONS = respond
 
@@ -41,22 +55,26 @@ def serve(port: int) -> None:
 
 
 def request(method: str, path: str = "/", **headers: str) -> int:
+    return response_to(method, path, **headers).status
+
+
+def response_to(method: str, path: str, **headers: str) -> http.client.HTTPResponse:
     context = ssl.create_default_context(cafile=DIRECTORY / "pki/ca.crt")
     context.check_hostname = False
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     connection = http.client.HTTPSConnection("127.0.0.1", timeout=60, context=context)
     connection.request(method, path, headers=headers)
-    return connection.getresponse().status
+    return connection.getresponse()
 
 
-def wait_for(command: str, pattern: str) -> None:
-    """Polls the runtime API until its response matches."""
+def wait_for(command: str, pattern: str = "") -> str:
+    """Polls the runtime API until its response matches, and returns it."""
     for _ in range(300):
         with socket.socket(socket.AF_UNIX) as api:
             if api.connect_ex("/run/haproxy/admin.sock") == 0:
                 api.sendall(f"{command}\n".encode())
-                if re.search(pattern, api.makefile().read()):
-                    return
+                if re.search(pattern, response := api.makefile().read()):
+                    return response
         time.sleep(0.1)  # poll interval
     sys.exit(f"Timed out: {command}")
 
@@ -70,8 +88,30 @@ def wait_until_held(count: int) -> None:
     wait_for("show table held", f"conn_cur={count}\n")
 
 
+def observe_progress(clients: ThreadPoolExecutor) -> dict[str, object]:
+    show = "show table progress"
+    tables: dict[str, object] = {"idle": wait_for(show)}
+    slow = clients.submit(response_to, "POST", "/slow")
+    stages.wait()
+    tables["running"] = wait_for(show)
+    wait_for("experimental-mode on; set var proc.requests_held_until expr date(60)")
+    held = clients.submit(request, "POST")
+    wait_for("show stat", r"(?m)^public,FRONTEND,,,2,")
+    stages.wait()
+    response = slow.result()
+    tables["one streaming, one held"] = wait_for(show)
+    wait_for("experimental-mode on; set var proc.requests_held_until int(0)")
+    stages.wait()
+    response.read()
+    held.result()
+    tables["finished"] = wait_for(show, "forwarded .*conn_cur=0")
+    return tables
+
+
 def observe(clients: ThreadPoolExecutor) -> dict[str, object]:
     set_primary("UP")
+    if "--progress" in sys.argv:
+        return observe_progress(clients)
     results: dict[str, object] = {"before": request("POST")}
     set_primary("DOWN")
     if "--for-good" in sys.argv:

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from test_haproxy import POOL, inputs, write
 
+from bulkhead.operations.databases.hold import awaiting_response
+
 NODE = [{"name": "node", "address": "127.0.0.1"}]  # the name in the certificate
 STATUSES = {
     "before": 200,
@@ -56,3 +58,8 @@ def test_reads_wait_on_request(lose_primary) -> None:
 
 def test_requests_pass_after_the_time_limit(lose_primary) -> None:
     assert lose_primary("--for-good", haproxy_failover_hold_seconds=3)["after the time limit"] == [500, 500]
+
+
+def test_switchover_waits_for_running_requests_but_not_for_streams_or_held_ones(lose_primary) -> None:
+    counts = {stage: awaiting_response(table) for stage, table in lose_primary("--progress").items()}
+    assert counts == {"idle": 0, "running": 1, "one streaming, one held": 0, "finished": 0}

@@ -17,7 +17,7 @@ import yaml
 
 from bulkhead.node.databases.postgres_watch import EXPECTED, SETTINGS, Patroni, exchange
 
-FINISH_SECONDS = 1.0  # for running requests and transactions; all other clients wait meanwhile
+FINISH_SECONDS = 1.0  # for running transactions, such as those of tasks; all other clients wait meanwhile
 POLL_SECONDS = 0.05
 # Active client sessions. A request pauses briefly between its statements.
 WORKING = """

@@ -32,6 +32,8 @@ change postgresql.conf " host=$1 " " host=$2 "
 kill -HUP "$(head -n 1 postmaster.pid)"
 """
 FOLLOW_SECONDS = 2.0
+# For running requests before a switchover. New ones wait meanwhile, so one long poll must not cost more.
+DRAIN_SECONDS = 5.0
 
 
 class Members(Hosts, Protocol):
@@ -50,7 +52,7 @@ class RealMembers(Facade):
     group = "databases"
 
     def clients_held(self) -> AbstractContextManager[Redirect]:
-        return clients_held(self._inventory, self._connections)
+        return clients_held(self._inventory, self._connections, drain_seconds=DRAIN_SECONDS)
 
     def switch(self, leader: str, candidate: str, seconds: float) -> str:
         """Switches over. Returns why the candidate did not become the primary, or "" if it did."""
