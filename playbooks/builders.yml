@@ -5,3 +5,7 @@
   vars: {independent_hosts: true}
   roles:
     - role: builder
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

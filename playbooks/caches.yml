@@ -8,3 +8,7 @@
       tags: pki
     - role: valkey
       tags: valkey
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

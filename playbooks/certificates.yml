@@ -22,3 +22,7 @@
         apply: {tags: pki}
       when: __certificates_file.stat.exists
       tags: pki
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

@@ -7,10 +7,18 @@
 - name: Backup repositories
   hosts: backups:builders:databases
   gather_facts: false
+  vars:
+    __has_repository: >-
+      {{ pgbackrest_key | length > 0 and inventory_hostname in pgbackrest_hosts | map(attribute='name') }}
   tasks:
+    - name: Finish the play on hosts without a repository
+      bulkhead_checkpoint: {end_of_play: true}
+      when: not __has_repository
+      tags: always
+
     - name: Skip hosts without a repository
       ansible.builtin.meta: end_host
-      when: pgbackrest_key | length == 0 or inventory_hostname not in pgbackrest_hosts | map(attribute='name')
+      when: not __has_repository
 
     - name: Issue the host's certificate
       ansible.builtin.import_role:
@@ -26,6 +34,10 @@
         name: volume_backups
         tasks_from: repository
       when: volumes | default([], true) | length > 0
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always
 
 # etcd before Patroni, which stores the primary's lease in it. All hosts in one batch, because a new etcd cluster forms
 # only if a majority of its members start together.
@@ -47,6 +59,10 @@
       tags: pgbackrest
     - role: restore
       tags: restore
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always
 
 # Before the application's settings refer to these ports.
 - name: Load balancers in front of PgBouncer
@@ -60,3 +76,7 @@
         name: haproxy
         tasks_from: pgbouncer
       when: haproxy_pgbouncer_port | default(0) > 0
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

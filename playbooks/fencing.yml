@@ -5,3 +5,7 @@
   gather_facts: false
   roles:
     - role: fencing
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

@@ -6,3 +6,7 @@
   gather_facts: false
   roles:
     - role: nfs_server
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

@@ -22,6 +22,10 @@
         name: keepalived
         tasks_from: retire.yml
       when: cluster_vips | length == 0
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always
 
 # After all load balancers, because the CA may send its challenge to any of them.
 - name: Public certificates
@@ -32,3 +36,7 @@
       ansible.builtin.include_role:
         name: acme
         tasks_from: "{{ 'obtain.yml' if inventory_hostname in acme_load_balancers else 'retire.yml' }}"
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

@@ -22,6 +22,10 @@
       ansible.builtin.import_role:
         name: exporters
       tags: exporters
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always
 
 - name: Monitors
   hosts: monitors
@@ -29,3 +33,7 @@
   roles:
     - role: monitor
       tags: monitor
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

@@ -49,3 +49,7 @@
          and ansible_play_hosts_all | difference(ansible_play_hosts) | length == 0
          and groups | tier_hosts(runs_application=true) | reject('in', __verified_hosts)
              | map('extract', hostvars) | selectattr('release_settings_written', 'undefined') | length == 0 }}
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

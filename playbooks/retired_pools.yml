@@ -29,3 +29,7 @@
       vars:
         firewall_close_retired_pools: true
       when: ansible_limit is not defined and __firewall_retired_ports | default([]) | length > 0
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

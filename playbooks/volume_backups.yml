@@ -14,3 +14,7 @@
     - name: Set up the backups
       ansible.builtin.import_role:
         name: volume_backups
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

@@ -9,3 +9,7 @@
       ansible.builtin.import_role:
         name: keepalived
         tasks_from: witness
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

@@ -10,3 +10,7 @@
     - role: release
     - role: celery
     - role: processes
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always

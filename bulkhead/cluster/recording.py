@@ -16,12 +16,21 @@ VARIABLE = "BULKHEAD_RECORDING"  # in Ansible's environment: the directory
 INPUTS = "inputs.json"  # from preflight: the plays, with a digest for each of their hosts
 FINISHED = "finished.json"  # the unreachable hosts; missing if a task failed, or the run was partial
 UNCOVERED = "always runs:"  # the kind for a task that no check can replace
+CHANGED = "confirm the last change:"  # the kind for a task that had work, so what the play saw is no baseline
 
 
 class Check(NamedTuple):
     kind: str  # a key of OBSERVERS in node/probes/converged.py
     subject: str
     expected: str | None = None  # None: the value at the end of this run
+
+
+END_OF_PLAY = Check("end of", "play")  # the evidence that a host has run all tasks and handlers
+
+
+def marks_flag(run: Path, host: str) -> Path:
+    """The file in Ansible's temporary directory that exists while the host has marks of this run (ADR 43)."""
+    return run / f"bulkhead-marks-{quote(host, safe='')}"
 
 
 def directory() -> Path | None:
@@ -40,7 +49,14 @@ def add(play: str, host: str, checks: Iterable[Check]) -> None:
 
 
 def take(place: Path, host: str) -> dict[str, list[Check]]:
-    """Returns the host's checks by play, and removes them. The last known value of a subject wins."""
+    """Returns the host's checks by play, and removes them."""
+    plays = read(place, host)
+    _file(place, host).unlink(missing_ok=True)
+    return plays
+
+
+def read(place: Path, host: str) -> dict[str, list[Check]]:
+    """Returns the host's checks by play. The last known value of a subject wins."""
     file = _file(place, host)
     plays: dict[str, dict[tuple[str, str], Check]] = {}
     for play, rows in map(json.loads, file.read_text().splitlines() if file.exists() else ()):
@@ -48,5 +64,4 @@ def take(place: Path, host: str) -> dict[str, list[Check]]:
         for check in map(Check._make, rows):
             if check.expected is not None or check[:2] not in checks:
                 checks[check[:2]] = check
-    file.unlink(missing_ok=True)
     return {play: list(checks.values()) for play, checks in plays.items()}

@@ -74,7 +74,6 @@ def converge(
         if is_complete:
             # Before the lock: no host is contacted while the inventory has problems.
             run_playbook("preflight", [], {}, again=name, record_in=Path(directory))
-            arguments += ["--skip-tags", "preflight"]
         try:
             operation = Operation(load(), name)
         except SettingsError as error:  # Ansible accepts inventories that operations cannot read
@@ -83,15 +82,13 @@ def converge(
             return
         if is_complete and not start_empty and (Path(directory) / recording.INPUTS).exists():
             with operation.locked(connections, if_possible=True), operation.record():
-                _play_pending(operation, connections, Path(directory), arguments, full=full)
+                _play_pending(operation, connections, Path(directory), full=full)
         else:
             details = {"limit": limit} if limit else {}
             apply(operation, connections, playbook, arguments, variables, **details)
 
 
-def _play_pending(
-    operation: Operation, connections: Connections, directory: Path, arguments: Sequence[str], *, full: bool
-) -> None:
+def _play_pending(operation: Operation, connections: Connections, directory: Path, *, full: bool) -> None:
     """Runs the plays of site.yml whose hosts or inputs differ from their records, or all with `full`."""
     variables = _fencing_variables(operation.inventory, connections)
     records = unchanged.Records(operation.inventory, connections, directory, variables)
@@ -103,8 +100,14 @@ def _play_pending(
         if any(records.others(pending).values()):
             operation.say("\n".join(["Only these plays may have work:", *unchanged.describe(pending)]))
         extra = {**variables, "converge_skipped": records.others(pending)}
+        records.forget(pending)
         try:
-            run_playbook("site", arguments, extra, again=operation.name, record_in=directory)
+            run_playbook("site", [], extra, again=operation.name, record_in=directory)
+            if unfinished := records.unfinished(pending):
+                raise FailedError(
+                    f"These plays did not finish: {', '.join(unfinished)}.",
+                    hint=f"Run `{operation.command}` again.",
+                )
         finally:
             fencing.forget(connections)
             for error in records.save(pending).values():

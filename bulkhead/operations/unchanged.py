@@ -19,6 +19,7 @@ from bulkhead.node.probes.converged import digest
 PROBE = Probe("converged", "python3 -I -")
 PROBE_SECONDS = 90
 REASON_CHARACTERS = 70
+SILENT = "no response"
 
 Pending = dict[str, dict[str, str]]  # by play and host: why it must run; empty if only because others must
 
@@ -31,11 +32,14 @@ class Records:
     ) -> None:
         """`variables`: the extra variables of the run, which are inputs too."""
         self._inventory, self._connections, self._directory = inventory, connections, directory
-        plays = json.loads((directory / recording.INPUTS).read_text())
+        self._extra = json.dumps(variables, sort_keys=True)
+        self._read_inputs()
+
+    def _read_inputs(self) -> None:
+        plays = json.loads((self._directory / recording.INPUTS).read_text())
         self._independent = {name for name, play in plays.items() if play["independent"]}
-        extra = json.dumps(variables, sort_keys=True)
         self._inputs: dict[str, dict[str, str]] = {
-            name: {host: own and digest(own + extra) for host, own in play["digests"].items()}
+            name: {host: own and digest(own + self._extra) for host, own in play["digests"].items()}
             for name, play in plays.items()
         }
 
@@ -63,20 +67,40 @@ class Records:
             reasons = {}
             for host in filter(candidates[play].__contains__, hosts):
                 result = results.get(host)
-                reasons[host] = result[play] if isinstance(result, dict) else "no response"
+                reasons[host] = result[play] if isinstance(result, dict) else SILENT
             if differing := {host: reason for host, reason in reasons.items() if reason}:
                 pending[play] = (
                     differing if play in self._independent else dict.fromkeys(hosts, "") | differing
                 )
         return pending
 
+    def forget(self, pending: Pending) -> None:
+        """Removes the records of plays that are about to run, on the hosts that respond."""
+
+        def remove(host: Host) -> None:
+            self._call(host, save={play: None for play, hosts in pending.items() if host.name in hosts})
+
+        silent = {host for hosts in pending.values() for host, reason in hosts.items() if reason == SILENT}
+        hosts = [host for name, host in self._inventory.everyone.items() if name not in silent]
+        self._connections.each(hosts, remove)
+
+    def unfinished(self, ran: Pending) -> list[str]:
+        """The plays that did not reach their end, each with those hosts. Call it before `save`."""
+        checks = {host: recording.read(self._directory, host) for host in set().union(*ran.values())}
+        plays = {
+            play: [host for host in hosts if recording.END_OF_PLAY not in checks[host].get(play, ())]
+            for play, hosts in ran.items()
+        }
+        return [f"{play} ({listed(hosts)})" for play, hosts in plays.items() if hosts]
+
     def save(self, ran: Pending) -> dict[str, Error]:
-        """Stores the records of the plays that ran, if the run has finished. Returns the failures by host."""
+        """Records the plays on the hosts that reached their end. Returns the failures by host."""
         finished = self._directory / recording.FINISHED
         if not finished.exists():
             return {}
         unreachable = json.loads(finished.read_text())
         finished.unlink()
+        self._read_inputs()  # as the run saw them: the operator may have edited the project meanwhile
         # Without some of its hosts, a play may have left work for later.
         plays = [play for play in ran if play in self._independent or not unreachable]
 
@@ -90,10 +114,13 @@ class Records:
         return {host: result for host, result in results.items() if isinstance(result, Error)}
 
     def _record(self, play: str, host: Host, checks: list[recording.Check]) -> dict[str, Any] | None:
-        inputs = self._inputs[play][host.name]
-        # An uncovered task is a check that never passes. First, so that no other is evaluated in vain.
-        checks = sorted(checks, key=lambda check: check.kind != recording.UNCOVERED)
-        return {"inputs": inputs, "checks": [list(check) for check in checks]} if inputs else None
+        inputs = self._inputs[play].get(host.name)
+        if not inputs or recording.END_OF_PLAY not in checks:
+            return None
+        # Checks that never pass come first, so that no other is evaluated in vain.
+        checks = sorted(checks, key=lambda check: check.kind not in (recording.UNCOVERED, recording.CHANGED))
+        checks.remove(recording.END_OF_PLAY)
+        return {"inputs": inputs, "checks": [list(check) for check in checks]}
 
     def _call(self, host: Host, **request: Mapping[str, Any]) -> dict[str, str]:
         if not any(request.values()):

@@ -1,4 +1,4 @@
-"""The inputs of a play: Bulkhead's own files, and the variables that the play and its roles mention."""
+"""A play's inputs: Bulkhead's own files, the variables that it mentions, and the files that they name."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 
 import bulkhead
 from bulkhead.config import firewall
-from bulkhead.config.places import FILES
+from bulkhead.config.places import FILES, project
 from bulkhead.config.tiers import TIERS
 from bulkhead.preflight.plays import USE_ROLE, Play, read_yaml
 
@@ -52,6 +52,31 @@ def code_digest() -> str:
             if "__pycache__" not in file.parts and file.is_file():
                 digest.update(f"{file.relative_to(place)}\0".encode() + file.read_bytes())
     return digest.hexdigest()
+
+
+def named_files(value: Any) -> Iterator[str]:
+    """Path and digest of each file on the controller that a text in the value names.
+
+    Any filter may read such a file. A text that names one by chance can only make a play run.
+    """
+    if isinstance(value, str):
+        if content := _file_digest(value):
+            yield f"{value} {content}"
+    elif isinstance(value, Mapping | list | tuple):
+        for child in value.values() if isinstance(value, Mapping) else value:
+            yield from named_files(child)
+
+
+@functools.cache
+def _file_digest(name: str) -> str:
+    try:
+        path = project() / Path(name).expanduser()
+        if not path.is_file():
+            return ""
+        with path.open("rb") as file:
+            return hashlib.file_digest(file, "sha256").hexdigest()
+    except (OSError, RuntimeError, ValueError):  # no path, or one that no task can read either
+        return ""
 
 
 def names_of(play: Play) -> set[str]:

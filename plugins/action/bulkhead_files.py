@@ -25,7 +25,8 @@ An entry:
     once        true: skip this entry if an earlier task of this run has written it on this host
     notify      handlers to notify if this entry changes; the task's own `notify` is for any change
 
-`changed_paths` in the result lists the changed paths.
+`changed_paths` in the result lists the changed paths. In a play that ends with `bulkhead_checkpoint`, a path
+also counts as changed if an interrupted run has changed it.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ from bulkhead.cluster import recording
 from bulkhead.cluster.recording import UNCOVERED, Check
 from bulkhead.config.places import FILES
 from bulkhead.node.probes import NODE
-from bulkhead.node.probes.converged import digest
+from bulkhead.node.probes.converged import UNAPPLIED, digest
 
 KINDS = ("directory", "absent", "template", "source", "content")
 CONTROLLER_FIELDS = ("vars", "when", "once", "notify")
@@ -72,11 +73,13 @@ class ActionModule(ActionBase):
             recording.add(task_vars["ansible_play_name"], task_vars["inventory_hostname"], checks)
         # Ansible would log the files' contents on the host, and recognizes no secret of several lines there.
         variables = {**(task_vars or {}), "ansible_no_target_syslog": True}
-        result.update(
-            self._execute_module(
-                "node_files", module_args={"files": files, "format": FORMAT}, task_vars=variables
-            )
-        )
+        arguments: dict[str, Any] = {"files": files, "format": FORMAT}
+        run = Path(constants.DEFAULT_LOCAL_TMP)  # its name is unique
+        if self._has_checkpoint():
+            arguments["marks"] = {"directory": str(UNAPPLIED), "run": run.name}
+        result.update(self._execute_module("node_files", module_args=arguments, task_vars=variables))
+        if "marks" in arguments and result.get("changed") and not self._task.check_mode:
+            recording.marks_flag(run, variables["inventory_hostname"]).touch()
         once = {entry["path"] for entry in entries if entry.get("once")}
         if once and not result.get("failed"):
             record.write_text("\n".join(written | once))
@@ -88,6 +91,11 @@ class ActionModule(ActionBase):
         if handlers:
             self._task.notify = list(dict.fromkeys([*(self._task.notify or []), *handlers]))
         return result
+
+    def _has_checkpoint(self) -> bool:
+        """Whether the play will remove this task's marks. An operator's own play may have no checkpoint."""
+        last = (task for block in self._task.get_play().post_tasks for task in block.get_tasks())
+        return not self._task.delegate_to and any(task.action == "bulkhead_checkpoint" for task in last)
 
     def _record(self, task_vars: Mapping[str, Any]) -> Path:
         """The file with the paths that were written `once`. Ansible removes it at the end of the run."""

@@ -174,12 +174,14 @@ class _Evaluator:
                     self.broken[host, name] = " ".join(str(error).split())
 
     def digest(self, host: str, names: Iterable[str]) -> str:
-        """A digest of the variables' values. Empty if one can be evaluated only inside its role."""
+        """A digest of the variables' values and of the files that they name. Empty if one can be evaluated
+        only inside its role."""
         defined = sorted(self.variables[host].keys() & set(names))
         self.add(host, defined)
         if any((host, name) in self.broken for name in defined):
             return ""
-        return digest(json.dumps({name: self.hosts[host][name] for name in defined}, default=str))
+        values = {name: self.hosts[host][name] for name in defined}
+        return digest(json.dumps([values, sorted(play_inputs.named_files(values))], default=str))
 
     def problems(self, causes: Iterable[Problem]) -> list[Problem]:
         """One problem for each variable and reason, unless its cause is already reported."""

@@ -15,7 +15,7 @@ from ansible.playbook.handler import Handler
 from ansible.plugins.callback import CallbackBase
 
 from bulkhead.cluster import recording
-from bulkhead.cluster.recording import UNCOVERED, Check
+from bulkhead.cluster.recording import CHANGED, UNCOVERED, Check
 from bulkhead.config.places import FILES
 from bulkhead.node.probes.converged import result_of
 
@@ -31,7 +31,7 @@ Values = Mapping[str, Any]
 
 COVERED = "covered"  # the tag of tasks that another check stands for
 WITHOUT_HOST = {"assert", "include_role", "include_tasks", "meta", "set_fact", "validate_argument_spec"}
-SELF_RECORDING = {"bulkhead_check", "bulkhead_files", "bulkhead_firewall"}
+SELF_RECORDING = {"bulkhead_check", "bulkhead_checkpoint", "bulkhead_files", "bulkhead_firewall"}
 SECONDS_PER_DAY = 86_400
 
 
@@ -143,6 +143,10 @@ class CallbackModule(CallbackBase):
         self.play = play.get_name()
 
     def v2_runner_on_ok(self, result: Any) -> None:
+        if result.is_changed():
+            self.pending += 1
+            recording.add(self.play, result.host.get_name(), [Check(CHANGED, result.task.get_name().strip())])
+            self.pending -= 1
         if result.task.loop is None:
             self.v2_runner_item_on_ok(result)
 
@@ -154,8 +158,6 @@ class CallbackModule(CallbackBase):
 
     def v2_playbook_on_stats(self, stats: Any) -> None:
         assert self.directory is not None
-        is_partial = set(context.CLIARGS["tags"]) != {"all"} or set(context.CLIARGS["skip_tags"]) - {
-            "preflight"
-        }
+        is_partial = set(context.CLIARGS["tags"]) != {"all"} or context.CLIARGS["skip_tags"]
         if not (is_partial or self.pending or stats.failures):
             (self.directory / recording.FINISHED).write_text(json.dumps(sorted(stats.dark)))

@@ -15,6 +15,7 @@ import stat
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
+from urllib.parse import quote
 
 from ansible.module_utils.basic import AnsibleModule
 
@@ -31,6 +32,8 @@ ENTRY: dict[str, Any] = {
     "without": {"type": "str"},
     "keep": {"type": "bool", "default": False},
 }
+
+MARKS: dict[str, Any] = {name: {"type": "str", "required": True} for name in ("directory", "run")}
 
 # Programs that read all files of a directory skip names that start with a dot.
 NEW = ".{}.bulkhead-new"
@@ -95,9 +98,31 @@ class Node:
 
     def apply(self, entry: dict[str, Any]) -> None:
         try:
+            if (marks := self.module.params["marks"]) and not self.check:
+                os.makedirs(marks["directory"], exist_ok=True)  # first, because the entry may be its parent
+            self.resume(entry["path"])
             {"file": self.file, "directory": self.directory, "absent": self.absent}[entry["state"]](entry)
         except OSError as error:
             raise Refused(f"{entry['path']}: {error.strerror or error}") from error
+
+    def mark_file(self, path: str) -> str | None:
+        marks = self.module.params["marks"]
+        return marks and os.path.join(marks["directory"], quote(path, safe=""))
+
+    def resume(self, path: str) -> None:
+        """Reports the path as changed if another run has marked it, because its handlers may not have run."""
+        mark = self.mark_file(path)
+        if mark and (stored := read(mark)) and stored[0].decode() != self.module.params["marks"]["run"]:
+            self.note(path, {"prepared": f"{path}: an interrupted run changed it; its handlers run again\n"})
+
+    def mark(self, path: str) -> None:
+        """Records on disk, before the change, that this run owes the path's handlers."""
+        if self.check or not (mark := self.mark_file(path)):
+            return
+        before = read(mark)
+        run = self.module.params["marks"]["run"].encode()
+        put_back(mark, (run, Attributes(os.geteuid(), os.getegid(), 0o600)))
+        self.undo.append(lambda: put_back(mark, before))
 
     def roll_back(self) -> str:
         """Undoes all changes. Returns the failures, for the end of the error message."""
@@ -200,6 +225,7 @@ class Node:
     def note(self, path: str, diff: dict[str, Any]) -> None:
         if path not in self.changed_paths:
             self.changed_paths.append(path)
+            self.mark(path)
         self.diffs.append(diff)
 
     def wanted(self, entry: dict[str, Any]) -> Attributes:
@@ -317,6 +343,7 @@ def main() -> None:
         argument_spec={
             "files": {"type": "list", "elements": "dict", "required": True, "options": ENTRY},
             "format": {"type": "int", "required": True},
+            "marks": {"type": "dict", "options": MARKS},
         },
         supports_check_mode=True,
     )

@@ -200,7 +200,7 @@ class Worker(WorkerProcess):
         )
     )  # fmt: skip
     # These often need no host. If they do, their first step is a command on it.
-    caching = frozenset(("bulkhead_check", "bulkhead_packages"))
+    caching = frozenset(("bulkhead_check", "bulkhead_checkpoint", "bulkhead_packages"))
 
     def start(self):
         if not self._ran_here():
@@ -346,10 +346,11 @@ class StrategyModule(ansible_mitogen.strategy.StrategyMixin, Linear):
         # `bulkhead converge` names the hosts on which a play has nothing to do (ADR 41).
         skipped = self._variable_manager.extra_vars.get("converge_skipped", {}).get(iterator._play.name, ())
         hosts = set(iterator.host_states)
-        if hosts <= set(skipped):
-            return self._tqm.RUN_OK
         for host in hosts.intersection(skipped):
             iterator.end_host(host)
+        if hosts <= set(skipped):
+            # The last play's result is the exit code, so it must include the failures of earlier plays.
+            return ansible.plugins.strategy.StrategyBase.run(self, iterator, play_context, result)
         # A process is forked for each task and host. What each would load is loaded before, and the garbage
         # collector leaves it alone: touching it would copy the memory that they share.
         filter_loader.get("default")

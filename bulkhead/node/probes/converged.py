@@ -15,10 +15,13 @@ import subprocess
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
+from urllib.parse import unquote
 
 from bulkhead.node.files import replace
 
 RECORDS = Path("/var/lib/bulkhead/converged.json")
+# A file for each path whose handlers may not have run (ADR 43). It names the run that changed the path.
+UNAPPLIED = Path("/var/lib/bulkhead/unapplied")
 COMMAND_SECONDS = 30
 UNIT_PROPERTIES = "ActiveState,UnitFileState,NeedDaemonReload"
 UNKNOWN = "cannot be read"  # never equals an expected value
@@ -104,7 +107,7 @@ OBSERVERS: dict[str, Callable[[str], str]] = {
 def observe(kind: str, subject: str) -> str:
     try:
         return OBSERVERS[kind](subject)
-    except (OSError, KeyError, subprocess.SubprocessError):  # KeyError: also for the kind UNCOVERED
+    except (OSError, KeyError, subprocess.SubprocessError):  # KeyError: also for kinds that never pass
         return UNKNOWN
 
 
@@ -114,7 +117,10 @@ def difference(record: Mapping[str, Any] | None, inputs: str) -> str:
         return NO_RECORD
     if record["inputs"] != inputs:
         return OTHER_INPUTS
+    unapplied = {unquote(mark.name) for mark in UNAPPLIED.glob("*")}
     for kind, subject, expected in record["checks"]:
+        if subject in unapplied:
+            return f"unapplied change of {subject}"
         if observe(kind, subject) != expected or expected == UNKNOWN:
             return f"{kind} {subject}"
     return ""

@@ -19,7 +19,7 @@
     fail_msg: >-
       {{ inventory_hostname }}: etcd needs a restart for its new settings, but {{ __etcd_quorum }} other members must be
       healthy for that. Healthy now: {{ __etcd_healthy | join(', ') | default('none', true) }}. Repair the others
-      (systemctl status etcd), then run `systemctl restart etcd` on this host.
+      (systemctl status etcd), then converge again.
   vars:
     __etcd_healthy: >-
       {{ __etcd_other_health.results | selectattr('content', 'defined')

@@ -13,6 +13,7 @@
       - path: "{{ __postgres_patroni_directory }}/requirements.txt"
         content: "{{ lookup('ansible.builtin.file', 'patroni-requirements.txt') }}\n"
         mode: "0644"
+        notify: Restart PostgreSQL's members # also if a run is interrupted after the next task
 
 - name: Install Patroni into a virtual environment
   ansible.builtin.pip:

@@ -20,6 +20,9 @@
 - name: Apply changes
   ansible.builtin.meta: flush_handlers
 
+- name: Do not repeat the restarts if a later task fails
+  bulkhead_checkpoint:
+
 # The first member creates the database, and the others clone it.
 - name: Wait until the cluster has a primary
   bulkhead_wait:

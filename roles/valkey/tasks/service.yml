@@ -19,6 +19,9 @@
 - name: Apply changes
   ansible.builtin.meta: flush_handlers
 
+- name: Do not repeat the restarts if a later task fails
+  bulkhead_checkpoint:
+
 - name: Wait until this member is the primary or in sync
   ansible.builtin.command:
     argv: ["{{ __valkey_member_program }}", wait, --wait, "{{ valkey_wait_seconds }}"]

@@ -1,5 +1,6 @@
 """A converge skips a play only if its inputs and everything that it manages match the host's record."""
 
+import itertools
 import json
 import re
 import subprocess
@@ -10,9 +11,10 @@ import pytest
 
 from bulkhead.cluster import recording
 from bulkhead.cluster.connections import each
-from bulkhead.cluster.recording import UNCOVERED, Check
+from bulkhead.cluster.recording import CHANGED, END_OF_PLAY, UNCOVERED, Check
 from bulkhead.config.places import FILES
 from bulkhead.errors import HostError
+from bulkhead.node.probes.converged import UNAPPLIED
 from bulkhead.operations.unchanged import Records, describe
 from bulkhead.preflight import play_inputs
 from bulkhead.preflight.plays import plays_of
@@ -34,6 +36,7 @@ class Cluster:
         if host.name in self.dead:
             raise HostError(host.name, "it is unreachable")
         source = input.replace("/var/lib/bulkhead/converged", str(self.directory / host.name))
+        source = source.replace(str(UNAPPLIED), str(self.directory / f"{host.name}-unapplied"))
         return subprocess.run(
             [sys.executable, "-I", "-"], input=source, capture_output=True, text=True, check=True
         )
@@ -44,10 +47,12 @@ class Cluster:
         (self.directory / recording.INPUTS).write_text(json.dumps(inputs))
         return Records(self.inventory, self, self.directory, variables)
 
-    def converge(self, *checks, play="Base", unreachable=(), failed=False):
+    def converge(self, *checks, play="Base", unreachable=(), failed=False, ended=HOSTS):
         """Records a run of all plays, in which `play` has these checks on the first host."""
         records = self.records()
         recording.add(play, "one", checks)
+        for name, host in itertools.product(EVERYTHING, ended):
+            recording.add(name, host, [END_OF_PLAY])
         if not failed:
             (self.directory / recording.FINISHED).write_text(json.dumps(unreachable))
         assert records.save(records.everything()) == {}
@@ -98,6 +103,7 @@ def test_drift_runs_the_play_on_that_host(cluster, tmp_path, kind, subject, drif
     "check",
     [
         Check(UNCOVERED, "a task"),
+        Check(CHANGED, "a task"),
         Check("file", "/nonexistent"),
         Check("package", "no-such-package"),
         Check("package", "dpkg", "0.1"),
@@ -113,6 +119,70 @@ def test_unreachable_host_leaves_the_clustered_plays_unrecorded(cluster):
     cluster.dead.add("two")
     cluster.converge(unreachable=["two"])
     assert cluster.pending() == {"Base": ["two"], "Databases": ["one", "two"]}
+
+
+def test_play_is_recorded_only_where_it_reached_its_end(cluster):
+    cluster.converge()
+    cluster.converge(ended=["one"])
+    assert cluster.pending() == {"Base": ["two"], "Databases": ["one", "two"]}
+
+
+def test_play_without_its_checkpoint_is_unfinished(cluster):
+    records = cluster.records()
+    recording.add("Base", "one", [END_OF_PLAY])
+    recording.add("Base", "two", [Check("path", "/etc", "present")])
+    assert records.unfinished(records.everything()) == ["Base (two)", "Databases (one and two)"]
+
+
+def test_pending_play_loses_its_record_before_it_runs(cluster):
+    cluster.converge()
+    cluster.records().forget({"Base": {"two": "changed settings"}})
+    assert cluster.pending() == {"Base": ["two"]}
+
+
+def test_record_has_the_inputs_that_the_run_saw(cluster, tmp_path):
+    records = cluster.records("first")
+    cluster.records("edited")
+    recording.add("Base", "one", [END_OF_PLAY])
+    (tmp_path / recording.FINISHED).write_text("[]")
+    records.save(records.everything())
+    assert cluster.pending("first") == EVERYTHING
+    assert cluster.pending("edited")["Base"] == ["two"]
+
+
+def test_file_whose_handlers_have_not_run_makes_the_play_run(cluster, tmp_path):
+    cluster.converge(Check("path", "/etc", "present"))
+    (tmp_path / "one-unapplied").mkdir()
+    (tmp_path / "one-unapplied/%2Fetc").touch()
+    assert cluster.pending() == {"Base": ["one"]}
+
+
+def test_every_play_ends_with_a_checkpoint():
+    for play in PLAYS.values():
+        if play.pattern != "localhost":
+            last = play.definition["post_tasks"][-1]
+            assert (last["bulkhead_checkpoint"], last["tags"]) == ({"end_of_play": True}, "always"), play.name
+
+
+def test_content_of_a_named_file_is_an_input(tmp_path, monkeypatch):
+    def inputs(content):
+        (tmp_path / "rules.yml").write_text(content)
+        play_inputs._file_digest.cache_clear()
+        return list(play_inputs.named_files({"files": ["rules.yml", "~nobody-at-all", "\0", "x" * 5000, ""]}))
+
+    monkeypatch.setenv("BULKHEAD_PROJECT", str(tmp_path))
+    assert inputs("first") == inputs("first") != inputs("second")
+
+
+def test_roles_look_up_only_their_own_files():
+    """A lookup in a variable of the inventory is part of its value. One in a role would be no input."""
+    own = re.compile(r"lookup\('ansible\.builtin\.(file|template)', ('[\w.-]+'\)|haproxy_template )")
+    for file in (
+        *FILES.glob("roles/*/*/*.yml"),
+        *FILES.glob("roles/*/templates/*"),
+        *FILES.glob("templates/*/*"),
+    ):
+        assert not re.search(r"\b(lookup|query|q)\(", own.sub("", file.read_text())), file
 
 
 def test_damaged_record_runs_every_play(cluster, tmp_path):

@@ -32,12 +32,12 @@ def entry(path: Path, **given: Any) -> dict[str, Any]:
     return {**defaults, "path": str(path), "owner": USER, "group": GROUP, **given}
 
 
-def node(check: bool = False) -> Any:
+def node(check: bool = False, marks: Any = None) -> Any:
     def run_command(arguments: list[str]) -> tuple[int, str, str]:
         result = subprocess.run(arguments, capture_output=True, text=True, check=False)
         return result.returncode, result.stdout, result.stderr
 
-    return module.Node(SimpleNamespace(check_mode=check, run_command=run_command))
+    return module.Node(SimpleNamespace(check_mode=check, run_command=run_command, params={"marks": marks}))
 
 
 def apply(*entries: dict[str, Any], check: bool = False) -> Any:
@@ -310,3 +310,32 @@ def test_block_with_one_marker_is_refused(tmp_path: Path) -> None:
     with pytest.raises(module.Refused, match="incomplete"):
         apply(entry(path, content="10.0.0.1 a\n", block="hosts"))
     assert path.read_text() == "# BEGIN hosts\n10.0.0.1 a\n"
+
+
+def changed_in(run: str, marks: Path, *entries: dict[str, Any], check: bool = False) -> list[str]:
+    writer = node(check, {"directory": str(marks), "run": run})
+    try:
+        for given in entries:
+            writer.apply(given)
+    except module.Refused:
+        writer.roll_back()
+    return writer.changed_paths
+
+
+def test_change_is_reported_to_other_runs_until_its_mark_is_removed(tmp_path: Path) -> None:
+    marks, file = tmp_path / "marks", entry(tmp_path / "file", content="new")
+    assert changed_in("first", marks, file) == [file["path"]]
+    assert changed_in("first", marks, file) == []
+    assert changed_in("dry", marks, file, check=True) == [file["path"]]
+    (mark,) = marks.iterdir()
+    assert mark.read_text() == "first"
+    assert changed_in("second", marks, file) == [file["path"]]
+    assert mark.read_text() == "second"
+    mark.unlink()
+    assert changed_in("third", marks, file) == []
+
+
+def test_refused_change_leaves_no_mark(tmp_path: Path) -> None:
+    marks, invalid = tmp_path / "marks", entry(tmp_path / "invalid", content="", validate="false %s")
+    changed_in("first", marks, entry(tmp_path / "valid", content="new"), invalid)
+    assert list(marks.iterdir()) == []
