@@ -1,9 +1,25 @@
 ---
-# Revokes the logins that `bulkhead secrets --rotate` has replaced. Only after a run in which every application host has
-# received its settings, because any other could still use an old login.
+# Revokes the logins that `bulkhead secrets --rotate` has replaced. Only after every play has finished on every host,
+# and each host of the application has shown that it no longer uses one.
 - name: Old logins
-  hosts: databases:brokers:caches:workers:app_servers
+  hosts: all:!localhost
   gather_facts: false
+  vars:
+    __is_rotated: "{{ login_suffix | length + previous_passwords | length > 0 }}"
+    # `bulkhead converge` has skipped their play, because they have their settings already.
+    __verified_hosts: >-
+      {{ converge_skipped['Application servers'] + converge_skipped['Workers'] if converge_skipped is defined else [] }}
+    # Evaluated at each use, so a host that fails in this play counts too.
+    __everyone_is_converged: >-
+      {{ ansible_limit is not defined and not ansible_check_mode
+         and ansible_run_tags | list == ['all'] and ansible_skip_tags | difference(['preflight']) | length == 0
+         and ansible_play_hosts_all | difference(ansible_play_hosts) | length == 0
+         and groups | tier_hosts(runs_application=true) | reject('in', __verified_hosts)
+             | map('extract', hostvars) | selectattr('release_settings_written', 'undefined') | length == 0 }}
+    __may_revoke: >-
+      {{ __everyone_is_converged
+         and groups | tier_hosts(runs_application=true) | map('extract', hostvars, '__logins_in_use')
+             | map(attribute='rc', default=1) | select | length == 0 }}
   tasks:
     - name: Retire PgBouncer if the application no longer uses it
       ansible.builtin.include_role:
@@ -11,44 +27,41 @@
         tasks_from: retire.yml
       when: >-
         inventory_hostname in groups[databases_group] and pgbouncer_databases | default([]) | length == 0
-        and __everyone_has_new_logins
+        and __everyone_is_converged
 
-    - name: Skip the rest without a rotation
-      ansible.builtin.meta: end_play
-      when: login_suffix | length + previous_passwords | length == 0
+    - name: Revoke the old logins
+      when: __is_rotated
+      block:
+        - name: Wait until the application uses only the new logins
+          ansible.builtin.command:
+            argv: [/usr/local/lib/bulkhead/release, logins, "{{ release_environment.DATABASE_USER }}", --wait, "60"]
+          when: inventory_hostname in groups | tier_hosts(runs_application=true) and __everyone_is_converged
+          register: __logins_in_use
+          changed_when: false # read-only
 
-    - name: Lock the old PostgreSQL logins
-      ansible.builtin.include_role:
-        name: postgres
-        tasks_from: old_logins.yml
-      when: inventory_hostname in groups[databases_group] and __everyone_has_new_logins
+        - name: Lock the old PostgreSQL logins
+          ansible.builtin.include_role:
+            name: postgres
+            tasks_from: old_logins.yml
+          when: inventory_hostname in groups[databases_group] and __may_revoke
 
-    - name: Remove the old etcd logins
-      ansible.builtin.include_role:
-        name: etcd
-        tasks_from: old_logins.yml
-      when: inventory_hostname in groups[databases_group] and __everyone_has_new_logins
+        - name: Remove the old etcd logins
+          ansible.builtin.include_role:
+            name: etcd
+            tasks_from: old_logins.yml
+          when: inventory_hostname in groups[databases_group] and __may_revoke
 
-    - name: Remove the old RabbitMQ logins
-      ansible.builtin.include_role:
-        name: rabbitmq
-        tasks_from: old_logins.yml
-      when: inventory_hostname in groups[brokers_group] | default([]) and __everyone_has_new_logins
+        - name: Remove the old RabbitMQ logins
+          ansible.builtin.include_role:
+            name: rabbitmq
+            tasks_from: old_logins.yml
+          when: inventory_hostname in groups[brokers_group] | default([]) and __may_revoke
 
-    - name: Remove the old Valkey logins
-      ansible.builtin.include_role:
-        name: valkey
-        tasks_from: old_logins.yml
-      when: inventory_hostname in groups[caches_group] | default([]) and __everyone_has_new_logins
-  vars:
-    # `bulkhead converge` has skipped their play, because they have their settings already.
-    __verified_hosts: >-
-      {{ converge_skipped['Application servers'] + converge_skipped['Workers'] if converge_skipped is defined else [] }}
-    __everyone_has_new_logins: >-
-      {{ ansible_limit is not defined and not ansible_check_mode
-         and ansible_play_hosts_all | difference(ansible_play_hosts) | length == 0
-         and groups | tier_hosts(runs_application=true) | reject('in', __verified_hosts)
-             | map('extract', hostvars) | selectattr('release_settings_written', 'undefined') | length == 0 }}
+        - name: Remove the old Valkey logins
+          ansible.builtin.include_role:
+            name: valkey
+            tasks_from: old_logins.yml
+          when: inventory_hostname in groups[caches_group] | default([]) and __may_revoke
   post_tasks:
     - name: Finish the play
       bulkhead_checkpoint: {end_of_play: true}

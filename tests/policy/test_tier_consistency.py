@@ -1,5 +1,6 @@
 """The tier records agree with the playbooks, the shared inventory and the docs."""
 
+import re
 import subprocess
 import sys
 from collections import defaultdict
@@ -36,8 +37,8 @@ def test_every_group_of_the_playbooks_and_group_vars_has_a_record() -> None:
 
 def test_old_logins_are_revoked_on_every_tier_with_a_login() -> None:
     (play,) = plays_of(FILES / "playbooks/old_logins.yml", FILES)
-    expected = {group for group, tier in TIERS.items() if tier.login or tier.runs_application}
-    assert set(play.pattern.split(":")) == expected
+    revoked = set(re.findall(r"groups\[(\w+)_group\]", str(play.definition["tasks"][-1])))
+    assert revoked == {group for group, tier in TIERS.items() if tier.login}
 
 
 def test_tiers_that_share_a_host_do_not_override_each_others_variables() -> None:

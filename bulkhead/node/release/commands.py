@@ -19,6 +19,7 @@ that runs. Background work can be drained: then no boot, converge or deploy star
     release settings                                          write each release's environment files
     release ensure                                            run the current release, now and at boot
     release verify                                            fail if `settings` or `ensure` has work to do
+    release logins USER --wait SECONDS                        fail if anything still uses another login
     release reload [--kinds ...]                              apply the current environment file
     release drain --by WHO                                    stop background work until `undrain`
     release undrain                                           start it again
@@ -110,6 +111,9 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     action.add_argument("--drained", action="store_true", help=argparse.SUPPRESS)  # of callers before 0.2
     actions.add_parser("ensure")
     actions.add_parser("verify")
+    action = actions.add_parser("logins")
+    action.add_argument("user", help="the database's current user")
+    action.add_argument("--wait", type=float, default=0, metavar="SECONDS")
     action = actions.add_parser("reload")
     action.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS)
     action = actions.add_parser("drain")
@@ -141,6 +145,11 @@ def act(words: argparse.Namespace, action: str) -> int:
         from bulkhead.node.release.verify import verify  # as in change()
 
         verify(node)
+        return 0
+    if words.action == "logins":
+        from bulkhead.node.release.logins import require_current  # as in change()
+
+        require_current(node, words.user, words.wait)
         return 0
     if words.action == "run":
         return run(node, words.words)
