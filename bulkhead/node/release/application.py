@@ -24,6 +24,7 @@ def as_application(node: Node, release: str, *, staged: bool = True) -> dict[str
     node.require(release)
     tree = node.releases / release
     files = settings.environments(node, settings.of_release(node, release, staged=staged))
+    files[settings.DIRECT].pop(settings.LEASE_PASSWORD, None)
     return {
         "env": {
             # As the services have them (roles/release/templates/sandbox.conf.j2).

@@ -32,6 +32,9 @@ STAGED = "settings.staged.json"  # for its next switch
 UNDO = "settings.undo.json"  # from before a change of the current release's settings
 
 ENVIRONMENT, DIRECT = "environment", "environment.direct"
+# The second file has etcd's password, which systemd passes only to units that hold a lease.
+MODES = {ENVIRONMENT: 0o640, DIRECT: 0o600}
+LEASE_PASSWORD = "ETCD_PASSWORD"  # noqa: S105 - a name
 
 
 def _read(file: Path) -> Any:
@@ -88,9 +91,9 @@ def environments(node: Node, settings: Settings) -> dict[str, dict[str, str]]:
         for name in (*old, *new, *converged["aliases"], *settings["aliases"]):
             values.pop(name, None)
     common |= new
-    for values in (common, direct):
+    for values, known in ((common, direct | common), (direct, direct)):
         aliases = settings["aliases"].items()
-        values |= {alias: values[name] for alias, name in aliases if name in values and alias not in new}
+        values |= {alias: known[name] for alias, name in aliases if name in known and alias not in new}
     return {ENVIRONMENT: common, DIRECT: direct}
 
 
@@ -109,7 +112,7 @@ def install(node: Node) -> None:
                 path.mkdir(exist_ok=True)
                 path.chmod(0o755)  # /etc/APP keeps other users out
             for name, values in environments(node, settings).items():
-                replace(directory / name, text_of(values), 0o640, node.application)
+                replace(directory / name, text_of(values), MODES[name], node.application)
         link = node.releases / release / "etc"
         if not link.is_symlink() or link.readlink() != directory:
             temporary = link.with_name(".etc.new")

@@ -30,6 +30,10 @@ release_migrate_deadline_seconds: 900
 # missing directories, except those that start with `-`.
 release_writable_paths: []
 
+# Addresses or networks that the application's services cannot reach, such as a cloud's metadata service. None by
+# default, because some clouds serve DNS on that address.
+release_denied_addresses: []
+
 # Paths in a release that are symlinks to writable directories, such as {data: /var/lib/shop/data}.
 release_links: {}
 

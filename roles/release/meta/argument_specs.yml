@@ -23,7 +23,7 @@ argument_specs:
         type: dict
         default: {}
         no_log: true
-        description: Secret settings of the application.
+        description: Secret settings of the application. Only services that hold a lease get ETCD_PASSWORD.
       release_direct_environment:
         type: dict
         default: {}
@@ -63,6 +63,13 @@ argument_specs:
         description: >-
           Directories that the application can write to, besides /tmp, /var/tmp and RUNTIME_DIRECTORY. The role creates
           missing ones, except those that start with `-`.
+      release_denied_addresses:
+        type: list
+        elements: str
+        default: []
+        description: >-
+          Addresses or networks that the application's services cannot reach. On AWS, the shared inventory lists the
+          metadata service, unless `uploads_s3` has no key.
       release_links:
         type: dict
         default: {}

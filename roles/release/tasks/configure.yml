@@ -18,16 +18,16 @@
       - path: /etc/bulkhead/release.json
         content: "{{ __release_settings | to_nice_json(sort_keys=true) }}\n"
         mode: "0644"
-      - path: /etc/{{ release_application }}/environment
-        template: environment.j2
-        vars: {__release_settings_of: "{{ release_environment | combine(release_secret_environment) }}"}
-        group: "{{ release_application }}"
-        mode: "0640"
-        secret: true
-        notify: application settings changed
+      # It has etcd's password. systemd reads it as root, for the units that name it.
       - path: /etc/{{ release_application }}/environment.direct
         template: environment.j2
-        vars: {__release_settings_of: "{{ release_direct_environment }}"}
+        vars: {__release_settings_of: "{{ __release_direct_settings }}"}
+        mode: "0600"
+        secret: true
+        notify: application settings changed
+      - path: /etc/{{ release_application }}/environment
+        template: environment.j2
+        vars: {__release_settings_of: "{{ __release_common_settings }}"}
         group: "{{ release_application }}"
         mode: "0640"
         secret: true

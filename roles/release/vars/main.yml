@@ -16,3 +16,10 @@ __release_more_groups: "{{ [release_certificate_group] | select | list }}"
 __release_created_paths: "{{ release_writable_paths | reject('match', '-') | map('regex_replace', '^[+]', '') }}"
 
 __release_trusted_file: /usr/local/share/ca-certificates/bulkhead.crt
+
+# Only schedulers need etcd's password. They read environment.direct, and pools and queues do not.
+__release_all_settings: "{{ release_environment | combine(release_secret_environment) | dict2items }}"
+__release_common_settings: "{{ __release_all_settings | rejectattr('key', 'eq', 'ETCD_PASSWORD') | items2dict }}"
+__release_direct_settings: >-
+  {{ __release_all_settings | selectattr('key', 'eq', 'ETCD_PASSWORD') | items2dict
+     | combine(release_direct_environment) }}

@@ -8,6 +8,7 @@ import pytest
 
 from bulkhead.node.application.service_environment import read, text_of
 from bulkhead.node.release import settings
+from bulkhead.node.release.application import as_application
 from bulkhead.node.release.host import Node
 from bulkhead.node.release.switch import move
 
@@ -114,3 +115,19 @@ def test_the_settings_of_a_refused_deploy_are_never_applied(node):
     settings.stage(node, NEW, CONVERGED)
     assert not settings.commit(node, OLD)
     assert "SIZE" not in environment(node, OLD)
+
+
+def test_etcd_password_stays_out_of_the_common_environment(node):
+    direct = node.directory / "etc/environment.direct"
+    direct.write_text(text_of({"ETCD_PASSWORD": "lease"}))
+    switch(node, NEW, DEPLOYED)
+    assert "lease" not in environment(node, NEW).values()
+    assert environment(node, NEW, "environment.direct") == {"ETCD_PASSWORD": "lease"}
+    assert (node.releases / NEW / "etc/environment.direct").stat().st_mode & 0o777 == 0o600
+    assert "ETCD_PASSWORD" not in as_application(node, NEW)["env"]
+
+
+def test_alias_passes_the_etcd_password_to_all_services(node):
+    (node.directory / "etc/environment.direct").write_text(text_of({"ETCD_PASSWORD": "lease"}))
+    switch(node, NEW, {**DEPLOYED, "aliases": {"LOCK_PASSWORD": "ETCD_PASSWORD"}})
+    assert environment(node, NEW)["LOCK_PASSWORD"] == "lease"

@@ -6,8 +6,9 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
-from jinja2 import Environment, StrictUndefined
+from jinja2 import ChainableUndefined, Environment, StrictUndefined
 from jinja2.nativetypes import NativeEnvironment
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -42,3 +43,26 @@ def test_builder_has_the_libraries_of_application_hosts() -> None:
     application = {"packages": ["gdal-bin"], "build_packages": ["npm"]}
     rendered = NativeEnvironment().from_string(template).render(application=application)
     assert rendered == ["gdal-bin", "npm"]
+
+
+METADATA = "IPAddressDeny=169.254.169.254 fd00:ec2::254"
+
+
+@pytest.mark.parametrize(
+    ("inventory", "expected"),
+    [
+        ({}, []),
+        ({"cloud": {"provider": "aws"}}, [METADATA]),
+        ({"cloud": {"provider": "aws"}, "uploads_s3": {"bucket": "b", "key": "k"}}, [METADATA]),
+        ({"cloud": {"provider": "aws"}, "uploads_s3": {"bucket": "b"}}, []),
+    ],
+)
+def test_metadata_service_is_denied_on_aws_unless_uploads_need_it(
+    inventory: dict[str, Any], expected: list[str]
+) -> None:
+    environment = NativeEnvironment(undefined=ChainableUndefined)
+    template = variables("inventories/shared/group_vars/all/release.yml")["release_denied_addresses"]
+    denied = environment.from_string(template).render(inventory)
+    sandbox = (ROOT / "roles/release/templates/sandbox.conf.j2").read_text(encoding="utf-8")
+    unit = environment.from_string(sandbox).render(release_denied_addresses=denied)
+    assert [line for line in unit.splitlines() if line.startswith("IPAddress")] == expected
