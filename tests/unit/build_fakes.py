@@ -2,6 +2,7 @@
 
 import io
 import os
+import shlex
 import shutil
 import subprocess
 import tarfile
@@ -10,6 +11,7 @@ from pathlib import Path
 from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import CommandError
+from bulkhead.operations.deploy.build_unit import SOURCES
 from tests.sources import package
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -60,8 +62,10 @@ class Builder:
 
     def run(self, host, command, *, input=None, check=True, **_options):
         self.commands.append(command)
+        sources = str(self.place / "sources")
+        command, input = command.replace(SOURCES, sources), input and input.replace(SOURCES, sources)
         if "build-release" not in command:
-            subprocess.run(["sh", "-c", command], check=True)
+            subprocess.run(in_unit(command), check=True)
             return Result("", "", 0)
         program = PROGRAM.format(
             root=str(ROOT), applications=str(self.applications), what=command.split()[-1]
@@ -79,10 +83,17 @@ class Builder:
         return Result(done.stdout, done.stderr, done.returncode)
 
     def put(self, _host, source, target, **_options):
-        Path(target).write_bytes(source)
+        Path(target.replace(SOURCES, str(self.place / "sources"))).write_bytes(source)
 
-    def get(self, _host, source, target, **_options):
-        shutil.copy(source, target)
+    def follow(self, _host, command, receive, **_options):
+        command = command.removeprefix("sudo -n -- ")
+        receive(subprocess.run(in_unit(command), capture_output=True, check=True).stdout)
+
+
+def in_unit(command):
+    """The arguments that run a command without its systemd unit."""
+    arguments = shlex.split(command)
+    return arguments[arguments.index("--") + 1 :] if "systemd-run" in command else ["sh", "-c", command]
 
 
 def content(release) -> dict[str, bytes]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import time
 from collections.abc import Mapping, Sequence
@@ -16,13 +17,13 @@ from bulkhead.config.inventory import Host, Inventory, store_of
 from bulkhead.config.tiers import tiers_of
 from bulkhead.errors import CommandError, HostError, SettingsError
 from bulkhead.node.credentials import is_ambiguous
-from bulkhead.operations.deploy import additions, inputs
+from bulkhead.operations.deploy import additions, build_unit, inputs
 from bulkhead.operations.deploy.failure import failure
 from bulkhead.operations.deploy.inputs import Inputs, lock_key, release_id, source_archive
 from bulkhead.operations.deploy.migrations import is_migration
 from bulkhead.operations.deploy.placeholders import placeholders
 from bulkhead.operations.deploy.poetry import allows
-from bulkhead.operations.deploy.release import Manifest, Platform, Release, Say, transfer_seconds
+from bulkhead.operations.deploy.release import Manifest, Platform, Release, Say
 from bulkhead.operations.deploy.shared import fetch, share
 from bulkhead.operations.deploy.source import SourceFile
 from bulkhead.operations.deploy.store import add, file_digest, keep_lock, lock_file, stored
@@ -197,16 +198,20 @@ def build(
         "build": [list(command) for command in application.build],
         **(order or {"requirements": application.requirements or "requirements.txt"}),
     }
+    # A release is built at its final path, and a build must not see or change the releases in service.
+    hidden = [f"BindPaths=/srv/{application.name}/build:/srv/{application.name}/releases"] * shares_host
+    packed = f"{build_unit.home_of(builder)}/{release}.tar.zst"
+    archive = store / f"{release}.tar.zst"
     try:
         problem = f"release {release} could not be built"
-        wrapper = _with_private_releases(application.name) if shares_host else ""
-        output = _run(builder, connections, "build", request, files, problem, wrapper)
+        output = _run(builder, connections, "build", request, files, problem, hidden)
         built: Mapping[str, Any] = json.loads(output)
         store.mkdir(parents=True, exist_ok=True)
-        archive = store / f"{release}.tar.zst"
-        connections.get(builder, built["archive"], archive, timeout_seconds=transfer_seconds(built["bytes"]))
-    finally:
-        connections.run(builder, f"rm -f {_home(builder)}/{release}.tar.zst")
+        build_unit.download(connections, builder, packed, archive, built["bytes"])
+    except BaseException:
+        with contextlib.suppress(HostError):  # the first error has the cause
+            build_unit.remove(connections, builder, packed)
+        raise
     for note in built.get("notes", ()):
         say(note)
     prefix = f"{directory}/" if (directory := (order or {}).get("directory")) else ""
@@ -239,19 +244,6 @@ def build(
     return Release(manifest, archive)
 
 
-def _with_private_releases(application: str) -> str:
-    """A command prefix that hides the host's releases behind the builder's directory (role builder).
-
-    A release is built at its final path, and a build must not see or change the releases in service.
-    """
-    mount = f"mount --bind /srv/{application}/build /srv/{application}/releases"
-    return f"unshare --mount sh -c '{mount} && exec \"$@\"' sh "
-
-
-def _home(builder: Host) -> str:
-    return str(builder.variables.get("builder_directory", "/var/lib/bulkhead-build"))
-
-
 def _run(
     builder: Host,
     connections: Connections,
@@ -259,28 +251,21 @@ def _run(
     order: Mapping[str, Any],
     files: Sequence[SourceFile],
     problem: str,
-    wrapper: str = "",
+    properties: Sequence[str] = (),
 ) -> str:
     """Uploads the source and runs a command of the build program. The request may contain secrets, so it is
     passed on standard input."""
-    user = str(builder.variables.get("builder_user", "bulkhead-build"))
-    source = f"{_home(builder)}/{order['id']}.source.tar.gz"
-    archive = source_archive(files)
-    connections.put(builder, archive, source, timeout_seconds=transfer_seconds(len(archive)))
-    try:
-        result = connections.run(
-            builder,
-            # If the host runs out of memory, the kernel kills the build and not a service.
-            f"HOME={_home(builder)} {wrapper}choom --adjust 1000 -- "
-            f"setpriv --reuid={user} --regid={user} --clear-groups {ON_BUILDER} {command}",
-            input=json.dumps({**order, "source": source}),
-            timeout_seconds=BUILD_TIMEOUT_SECONDS,
-            check=False,
-        )
-    finally:
-        connections.run(builder, f"rm -f {source}")
+    source = build_unit.upload(connections, builder, source_archive(files))
+    result = connections.run(
+        builder,
+        build_unit.command_line(builder, [ON_BUILDER, command], BUILD_TIMEOUT_SECONDS, properties, source),
+        input=json.dumps({**order, "source": source}),
+        shown=ON_BUILDER.command(command),
+        timeout_seconds=BUILD_TIMEOUT_SECONDS,
+        check=False,
+    )
     if result.code:
-        raise failure(
+        raise build_unit.memory_error(builder, problem, result) or failure(
             builder,
             problem,
             result,

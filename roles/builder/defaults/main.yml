@@ -22,3 +22,13 @@ builder_extra_packages: []
 
 # Environment variables for pip and Git on the builder, for private packages. Operations never write them to disk.
 builder_secrets: {}
+
+# Memory limit of a build. 0: builder_memory_percent of the host's memory.
+builder_memory_megabytes: 0
+
+# Leaves room for the system. The shared inventory lowers it on a host that has other tiers.
+builder_memory_percent: 85
+
+# Limit for a build's reads, and for its writes, on the disk of builder_directory. 0: no limit. The shared inventory
+# sets one on a host that has other tiers, because etcd holds an election when its writes stall.
+builder_disk_megabytes_per_second: 0

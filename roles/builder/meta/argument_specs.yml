@@ -42,3 +42,18 @@ argument_specs:
         description: >-
           Environment variables for pip and Git on the builder, such as `PIP_INDEX_URL` for private packages. Keep them
           in the vault.
+      builder_memory_megabytes:
+        type: int
+        default: 0
+        description: Memory limit of a build. With 0, builder_memory_percent applies.
+      builder_memory_percent:
+        type: int
+        default: 85
+        description: >-
+          Memory limit of a build, in percent of the host's memory. The shared inventory sets 33 beside other tiers.
+      builder_disk_megabytes_per_second:
+        type: int
+        default: 0
+        description: >-
+          Limit for a build's reads, and for its writes, or 0 for none. The shared inventory sets 100 beside other
+          tiers.

@@ -2,3 +2,11 @@
 builder_application: "{{ application.name }}"
 builder_packages: "{{ application.packages | default([]) + application.build_packages | default([]) }}"
 builder_shares_host: "{{ inventory_hostname in groups | tier_hosts(runs_application=true) }}"
+
+# Other tiers divide the whole memory among themselves, but leave about a third unused during a build: the
+# application's share has room for a second release, and half of the database's share is page cache.
+builder_memory_percent: "{{ 33 if __builder_has_other_tiers else 85 }}"
+builder_disk_megabytes_per_second: "{{ 100 if __builder_has_other_tiers else 0 }}"
+__builder_has_other_tiers: >-
+  {{ groups | tier_values('group', inventory_hostname)
+     | difference(['builders', 'backups', 'witnesses']) | length > 0 }}

@@ -1,0 +1,4 @@
+---
+- name: Reload the builds' units
+  ansible.builtin.systemd_service:
+    daemon_reload: true
