@@ -260,6 +260,7 @@ class Watch:
 
 def guard_wal(guard: WalGuard, wal: Path) -> None:
     if not (wal / "archive_status").exists():  # before a clone or a restore
+        WAL_STATE.unlink(missing_ok=True)
         return
     try:
         guard.check(wal)

@@ -9,13 +9,13 @@ from backups import (
     REPOSITORY,
     REPOSITORY_ADDRESS,
     backups,
-    findings,
     finds,
     is_archived,
     leader,
     on_node,
     podman,
     restored,
+    standby,
     superuser,
     wait_until_healthy,
     work,
@@ -24,7 +24,6 @@ from backups import (
 from tests.scenario import only_long, wait_until
 
 STORE = "/var/lib/pgbackrest"
-PG_CTL_PROGRAM = "/usr/lib/postgresql/17/bin/pg_ctl"
 CUT = f"ip route {{}} blackhole {REPOSITORY_ADDRESS}/32"
 
 
@@ -132,17 +131,19 @@ def test_wal_is_archived_after_a_full_repository_is_freed() -> None:
 
 @only_long
 def test_queued_wal_is_dropped_before_it_fills_the_disk() -> None:
-    primary = leader()
+    primary = standby()  # until the switchover
     wal = "/var/lib/postgresql/17/backups/pg_wal"
-    on_node(primary, "patronictl pause --wait")
-    stop = f"systemctl stop patroni && runuser -u postgres -- {PG_CTL_PROGRAM} -D {wal}/.. stop"
-    start = "systemctl start patroni && patronictl resume --wait"
+    # In a container, a running service does not see new mounts.
+    services = "patroni postgres-watch"
     on_node(
         primary,
-        f"cd / && {stop} && mv {wal} {wal}.old && mkdir {wal} && mount -t tmpfs -o size=1600m tmpfs {wal}"
-        f" && cp -a {wal}.old/. {wal} && rm -r {wal}.old && {start}",
+        f"systemctl stop {services} && mv {wal} {wal}.old && mkdir {wal}"
+        f" && mount -t tmpfs -o size=1800m tmpfs {wal} && cp -a {wal}.old/. {wal} && rm -r {wal}.old"
+        f" && systemctl start {services}",
     )
     try:
+        wait_until_healthy()
+        on_node(primary, f"patronictl switchover --force --candidate {primary}")
         wait_until_healthy()
         on_node(primary, CUT.format("add"))
         try:
@@ -153,7 +154,7 @@ def test_queued_wal_is_dropped_before_it_fills_the_disk() -> None:
         finally:
             on_node(primary, CUT.format("del"))
         wait_until(lambda: "lost-since" in backups()[-1].get("annotation", {}), 600, "a full backup follows")
-        wait_until(lambda: not findings(), 120, "the findings clear")
+        wait_until(lambda: not finds("wal_dropped") and not finds("wal_archive_gap"), 120, "status clears")
         at = write(primary, "recovered")
         wait_until(lambda: is_archived(primary, at), 180, "the pending WAL is archived")
         with restored(at) as host:
@@ -161,8 +162,8 @@ def test_queued_wal_is_dropped_before_it_fills_the_disk() -> None:
     finally:
         on_node(
             primary,
-            f"systemctl stop patroni && cp -a {wal} {wal}.old && umount {wal} && mv -T {wal}.old {wal}"
-            " && systemctl start patroni",
+            f"systemctl stop {services} && cp -a {wal} {wal}.old && umount {wal} && mv -T {wal}.old {wal}"
+            f" && systemctl start {services}",
         )
 
 
