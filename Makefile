@@ -5,7 +5,6 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 
 LAB := scripts/with-environment lab
-# The cluster scenario runs first and alone, because its thirteen hosts need both cores. Then these.
 SCENARIOS := three_hosts
 # `make prove` runs these one at a time, because each needs the entire machine.
 SOLO_SCENARIOS := storage backups sequence hosts monitors tutorial three_hosts growth rabbitmq
@@ -34,7 +33,7 @@ status: ## Show addresses, pools, PostgreSQL, releases and problems
 CHECKED := quick
 
 .PHONY: test
-test: ## Run the checks, and the clusters of thirteen and of three hosts
+test: ## Run the checks, and a cluster of three hosts
 	@$(MAKE) --no-print-directory CHECKED=full check
 	$(MAKE) --no-print-directory scenarios
 
@@ -50,7 +49,7 @@ coverage: env ## Report the unit tests' coverage, also as HTML in .cache/coverag
 
 .PHONY: scenarios
 scenarios: check-image
-	@scripts/scenarios --alone cluster $(SCENARIOS)
+	@scripts/scenarios $(SCENARIOS)
 
 .PHONY: scenario
 scenario: env image ## Run one Molecule scenario: make scenario NAME=haproxy

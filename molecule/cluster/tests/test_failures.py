@@ -36,7 +36,7 @@ def answers(outside: Any, address: str, path: str) -> bool:
     return answered(outside, address, path).startswith("200 ")
 
 
-@only_long  # the drill freezes a load balancer, and the scenario `three_hosts` kills a host
+@only_long  # the scenario `three_hosts` kills the primary and the owner of a VIP
 @pytest.mark.parametrize("host", ["lb1", "lb2", "app1", "app2", "builder1", "replica", "leader"])
 def test_site_responds_after_the_loss_of_any_one_host(
     host: str, nodes: Any, outside: Any, public_addresses: Any, fab: Any, fab_healthy: Any

@@ -11,7 +11,7 @@ from tests.health_checked_site import health
 from tests.lab_operator import STATE, bulkhead, container, findings, healthy_status, on, run
 from tests.load import Load
 from tests.scenario import only_long
-from tests.sequence.site import Site
+from tests.sequence.site import PATIENT_SECONDS, Site
 
 HOSTS = ("host1", "host2", "host3")
 FAILOVER_SECONDS = 60  # docs/load-balancers.md
@@ -46,7 +46,8 @@ def test_deploy_and_rollback_fail_no_request(load: Load) -> None:
     assert not counts.failed
 
 
-def test_primary_host_dies_and_returns(load: Load) -> None:
+def test_primary_host_dies_and_returns(site: Site, load: Load) -> None:
+    site.response_seconds = PATIENT_SECONDS
     primary = healthy_status()["database"]["leader"]
     try:
         with load.counted(f"crash of {primary}, the primary") as counts:

@@ -7,7 +7,7 @@ import yaml
 
 from bulkhead.config import inventory
 from tests.lab_operator import STATE, bulkhead, container, healthy_status, on, run
-from tests.scenario import only_long, wait_until
+from tests.scenario import wait_until
 from tests.sequence.site import Site
 
 ADDRESS = "198.18.45.101"
@@ -39,7 +39,6 @@ def route_on(host: str) -> str:
     return on(host, "cat /run/bulkhead-cloud-addresses/route 2>/dev/null || true")
 
 
-@only_long
 @pytest.mark.usefixtures("floating_ip")
 def test_script_moves_the_address_when_its_owner_dies() -> None:
     hosts = inventory.load()

@@ -85,11 +85,10 @@ def test_passing_scenarios_run_once(project: Path) -> None:
     assert started(project) == ["one", "two"]
 
 
-@pytest.mark.parametrize("arguments", [["one", "two", "three"], ["--alone", "one", "two", "three"]])
-def test_failed_scenario_is_retried_alone_at_the_end(project: Path, arguments: list[str]) -> None:
+def test_failed_scenario_is_retried_alone_at_the_end(project: Path) -> None:
     for name in ("one", "two"):
         (project / f"{name}.failures").write_text("1")
-    result = run(project, "scenarios", *arguments)
+    result = run(project, "scenarios", "one", "two", "three")
     assert result.returncode == 0
     assert result.stdout.endswith("3 passed, 0 failed\n")
     flaky = [line.split()[1] for line in result.stdout.splitlines() if line.startswith("flaky: ")]
