@@ -20,6 +20,7 @@ DOCUMENTATION = """
 # Actions that do nothing on a host. A play with only these, and skipped tasks, gets no line.
 BOOKKEEPING = {
     "assert", "debug", "include_role", "include_tasks", "meta", "set_fact", "validate_argument_spec",
+    "bulkhead_checkpoint",
 }  # fmt: skip
 
 
@@ -51,6 +52,8 @@ class CallbackModule(CallbackBase):
         # A play with `serial` starts again for each batch of hosts.
         batch = play.get_variable_manager()._inventory.get_hosts(play.hosts) if play.serial else []
         self.play = ": ".join(filter(None, [play.get_name().strip(), ", ".join(map(str, batch))]))
+        if "preflight" in play.tags and "converge_skipped" in play.get_variable_manager().extra_vars:
+            self.play = ""  # `bulkhead converge` has shown preflight already
 
     def v2_playbook_on_task_start(self, task: Any, is_conditional: bool) -> None:
         del is_conditional  # part of Ansible's interface
