@@ -18,12 +18,13 @@ SERVICES = {
     "builder": ("host3",),
     "monitor": ("host1",),
 }
-INTERRUPTIONS = ("host dies", "SSH drops", "Ctrl-C", "controller is killed")
+INTERRUPTIONS = ("host dies", "SSH drops", "Ctrl-C", "controller is killed", "task fails")
 CONVERGE_SECONDS = 180
 PAUSE = """#!/bin/sh
 [ -e "/srv/pause-at-$1" ] || exit 0
 touch /srv/paused
-while [ -e "/srv/pause-at-$1" ]; do sleep 0.05; done
+while [ -e /srv/paused ]; do sleep 0.05; done
+exit 1
 """
 
 
@@ -81,6 +82,8 @@ class StandIns:
                 os.killpg(process.pid, signal.SIGINT)
             elif how == "controller is killed":
                 kill([process.pid, *processes])
+            elif how == "task fails":
+                paused.unlink()
             else:
                 if how == "host dies":
                     (self.directory / host / "dead").touch()

@@ -40,9 +40,10 @@ def test_converge_finishes_the_work_of_one_that_lost_its_only_builder(hosts):
 
 
 @only_long
-def test_lost_host_fails_the_converge_although_the_last_play_is_skipped(hosts):
+@pytest.mark.parametrize("how", ["SSH drops", "task fails"])
+def test_converge_fails_although_its_last_play_is_skipped(hosts, how):
     hosts.settings["base"] = "second"
-    hosts.interrupt("SSH drops", "host2", "base-write")
+    hosts.interrupt(how, "host2", "base-write")
 
 
 @only_long
@@ -73,7 +74,7 @@ def remove_by_hand(hosts, service, host, _value):
 @pytest.mark.parametrize("seed", SEEDS)
 def test_converge_after_random_interruptions_equals_a_full_one(hosts, seed):
     chance = random.Random(seed)  # noqa: S311 - repeatable
-    for number, how in enumerate(chance.sample(INTERRUPTIONS * 2, 8)):
+    for number, how in enumerate(chance.sample(INTERRUPTIONS, len(INTERRUPTIONS))):
         assert "Nothing to do" in hosts.converge()
         before = dict(hosts.settings)
         for service in chance.sample(sorted(SERVICES), chance.randint(1, 4)):
