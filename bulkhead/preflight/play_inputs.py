@@ -89,7 +89,8 @@ def names_of(play: Play) -> set[str]:
             names |= own
             pending += included
     names.update(*(variables for name, variables in READ_BY_FILTERS.items() if name in names))
-    return {SALT, *names} - {"groups", "hostvars", "vars"}
+    # converge_skipped follows from the digests.
+    return {SALT, *names} - {"groups", "hostvars", "vars", "converge_skipped"}
 
 
 @functools.cache

@@ -205,6 +205,10 @@ def test_variable_is_an_input_of_its_play_only(play, name):
     assert name not in play_inputs.names_of(PLAYS["Builders"])
 
 
+def test_list_of_skipped_plays_is_no_input():
+    assert "converge_skipped" not in play_inputs.names_of(PLAYS["Old logins"])
+
+
 def test_plays_have_unique_names():
     assert len(PLAYS) == len(plays_of(FILES / "playbooks/site.yml", FILES))
 
