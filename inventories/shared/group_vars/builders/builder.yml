@@ -9,4 +9,4 @@ builder_memory_percent: "{{ 33 if __builder_has_other_tiers else 85 }}"
 builder_disk_megabytes_per_second: "{{ 100 if __builder_has_other_tiers else 0 }}"
 __builder_has_other_tiers: >-
   {{ groups | tier_values('group', inventory_hostname)
-     | difference(['builders', 'backups', 'witnesses']) | length > 0 }}
+     | reject('in', ['builders', 'backups', 'witnesses']) | length > 0 }}
