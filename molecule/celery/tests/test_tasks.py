@@ -213,10 +213,9 @@ def test_secrets_are_on_no_command_line(cluster: Cluster, working: Release) -> N
     host = cluster.workers[0]
     lines = cluster.node(host, "cat /proc/*/cmdline 2>/dev/null | tr '\\0' ' '", check=False).stdout
     shown = cluster.node(host, f"systemctl show 'forge-queue-default@{working.id}'").stdout
-    secrets = cluster.node(
-        host, "sed -n 's/^[A-Z_]*_\\(PASSWORD\\|KEY\\)=\"\\(.*\\)\"/\\2/p' /etc/forge/environment"
-    )
-    passwords = secrets.stdout.split()
+    files = "/etc/forge/environment /etc/forge/environment.direct"  # the second has etcd's password
+    secrets = cluster.node(host, f"sed -n 's/^[A-Z_]*_\\(PASSWORD\\|KEY\\)=\"\\(.*\\)\"/\\2/p' {files}")
+    passwords = set(secrets.stdout.split())
     assert len(passwords) == 4
     for secret in passwords:
         assert secret not in lines
