@@ -25,7 +25,7 @@ def retry_dropped(connect: Callable[[], T], is_dropped: Callable[[Exception], bo
         except Exception as error:
             if not is_dropped(error) or time.monotonic() + PAUSE_SECONDS >= deadline:
                 raise
-        time.sleep(PAUSE_SECONDS)
+        time.sleep(PAUSE_SECONDS)  # retry interval
 
 
 def reports_drop(errors: str) -> bool:

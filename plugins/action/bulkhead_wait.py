@@ -57,7 +57,7 @@ class ActionModule(ActionBase):
             last = result if remaining > 0 else last or result
             if remaining <= delay:
                 break
-            time.sleep(delay)
+            time.sleep(delay)  # poll interval
         last.pop("exception", None)  # Ansible would print it instead of the message
         reason = last.get("stderr") or last.get("msg") if last["failed"] else "the condition was not met"
         return {**last, "failed": True, "msg": f"Timed out after {seconds:g} s. Last attempt: {reason}"}

@@ -1,6 +1,6 @@
 ---
 # One play of each shape in playbooks/site.yml. Each writes /srv/SERVICE.conf, and a reload copies it to SERVICE.loaded.
-# A test can make a host wait in /srv/pause, and interrupt the converge there.
+# A test can hold a host in /srv/pause, and interrupt the converge there.
 - name: Preflight
   ansible.builtin.import_playbook: preflight.yml
 

@@ -7,7 +7,7 @@
   loop: "{{ __etcd_others | product(['2379', '2380']) }}"
   loop_control:
     label: "{{ item.0.name }}:{{ item.1 }}"
-  changed_when: false
+  changed_when: false # only connects
   failed_when: false # the next task reports them
   register: __etcd_connections
 
