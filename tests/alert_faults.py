@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -23,6 +24,8 @@ POLL_SECONDS = 3
 # PoolErrors looks back 5 min.
 CLEAR_SECONDS = 420
 FAILING_REQUESTS = 25  # through each public address
+# Series of hosts that serve their own addresses, with ACME. The scenario `three_hosts` has them.
+WITHOUT_VIPS = re.compile("bulkhead_(acme_|host_endpoint_up|load_balancer_drained)")
 
 inventory = cache(load)
 
@@ -62,6 +65,20 @@ def query(expression: str) -> list[dict[str, str]]:
         monitors = monitors_of(inventory(), connections)
         data = first_response(monitors, lambda monitor: monitor.prometheus("query", query=expression))
     return [series["metric"] for series in data["result"]]
+
+
+def selectors() -> list[str]:
+    """The selectors of series in all alert rules."""
+    rules = " or ".join(alert.expression for alert in alerts().values())
+    rules = re.sub(r"\b(by|on|group_left|group_right) \(.*?\)|, \"[^\"]*\"", "", rules)
+    tokens = re.findall(r"\b[a-z]\w*\b(?:\{.*?\}|(?! *\())", rules)
+    return sorted(set(tokens) - {"and", "or", "unless", "offset"})
+
+
+def absent(expected: Sequence[str]) -> list[str]:
+    """Those of the selectors that match no series."""
+    tests = (f'label_replace(absent({text}), "n", "{n}", "", "")' for n, text in enumerate(expected))
+    return [expected[int(labels["n"])] for labels in query(" or ".join(tests))]
 
 
 def wait_until_clear(matches: Callable[[Mapping[str, str]], bool]) -> None:

@@ -12,15 +12,20 @@ from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import project
 
 CONVERGE_SECONDS = 900
-# `make prove`, and not `make test`: more rounds, and every case.
-LONG = os.environ.get("BULKHEAD_PROOF") == "long"
-# A mark instead of a skip inside the test, which would still spend time on the test's fixtures.
+# `make soak`: many rounds and seeds, large sizes, and cases that another test covers.
+SOAK = os.environ.get("BULKHEAD_PROOF") == "soak"
+# `make prove` or `make soak`: every documented promise.
+LONG = SOAK or os.environ.get("BULKHEAD_PROOF") == "long"
+# Marks instead of a skip inside the test, which would still spend time on the test's fixtures.
 only_long = pytest.mark.skipif(not LONG, reason="in the long form (make prove)")
+only_soak = pytest.mark.skipif(not SOAK, reason="in make soak")
 
 
-def shortened(cases: Iterable[Any], short: Collection[Any]) -> list[Any]:
-    """The cases of a test, of which the short form has only some."""
-    return [case if case in short else pytest.param(case, marks=only_long) for case in cases]
+def shortened(
+    cases: Iterable[Any], short: Collection[Any], others: pytest.MarkDecorator = only_long
+) -> list[Any]:
+    """The cases of a test. Those that are not in `short` get the mark `others`."""
+    return [case if case in short else pytest.param(case, marks=others) for case in cases]
 
 
 def wait_until(
@@ -54,12 +59,3 @@ def end_old_logins(group: str, role: str) -> None:
     command = ["ansible", group, "--module-name", "include_role", "--args", arguments]
     result = subprocess.run(command, cwd=project(), capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout
-
-
-def fail_back_addresses(fab: Callable[..., object]) -> None:
-    """Moves addresses back to their usual owners.
-
-    If this machine stalls briefly, the other load balancer takes an address, and only an operation moves it
-    back. test_failover checks that addresses do not move without a cause.
-    """
-    fab("lb.failback", "--drain-deadline=2", "--yes")

@@ -14,7 +14,8 @@
       ansible.builtin.command:
         argv: [fab, lb.failback, --drain-deadline=5, --yes]
         chdir: "{{ playbook_dir }}/../.."
-      changed_when: false # a stall of this machine moves them too; test_failover.py covers moves without a cause
+      register: cluster_failback
+      changed_when: cluster_failback.stdout is not search('Nothing to do')
       when: not ansible_check_mode
 
     - name: Deploy

@@ -23,7 +23,6 @@ from bulkhead.config.inventory import Inventory, VirtualAddress
 from bulkhead.config.places import project
 from bulkhead.status.outside import client_context
 from tests.forge import Forge, Person
-from tests.scenario import fail_back_addresses
 
 TIMEOUT_SECONDS = 15
 # An environment may do without these tiers, and without volumes.
@@ -138,24 +137,17 @@ def fab() -> Fab:
 
 
 @pytest.fixture(scope="session")
-def fab_healthy(fab: Fab, inventory: Inventory) -> Fab:
+def fab_healthy(fab: Fab) -> Fab:
     """`fab` for the screens of a healthy cluster, with retries.
 
-    Screens wait only a few seconds for a host, which may be too short while these tests load the machine. In
-    a lab, an address that has left its usual owner is moved back. One that was never there is a fault.
+    Screens wait only a few seconds for a host, which may be too short while these tests load the machine.
     """
-    in_lab = "lab_name" in inventory.variables
-    was_well = False
 
     def run(*arguments: str) -> subprocess.CompletedProcess[str]:
-        nonlocal was_well
         for _ in range(SCREENS):
             result = fab(*arguments)
             if result.returncode == 0:
-                was_well = True
                 break
-            if in_lab and was_well and "bulkhead lb.failback" in result.stdout:
-                fail_back_addresses(fab)
         return result
 
     return run

@@ -89,8 +89,18 @@ def test_the_screen_fits_80_columns(fab_healthy: Fab) -> None:
 def test_a_dry_run_shows_the_hosts_and_changes_nothing(
     command: str, fab_healthy: Fab, inventory: Inventory
 ) -> None:
+    hosts = [host.name for host in inventory.hosts(command.partition(".")[0])]
+    units = f"rabbitmq-server.service '{inventory.application['name']}-queue-*'"
+
+    def state() -> list[str]:
+        starts = [
+            node(host).check_output(f"systemctl show --property=InvocationID {units}") for host in hosts
+        ]
+        return [*sorted("\n".join(starts).split()), fab_healthy("ledger", "--json").stdout]
+
+    before = state()
     result = fab_healthy(command, "--dry-run")
     assert result.returncode == 0, result.stderr
-    assert "nothing was changed" in result.stdout
-    for host in inventory.hosts(command.partition(".")[0]):
-        assert host.name in result.stdout
+    assert state() == before
+    for host in hosts:
+        assert host in result.stdout

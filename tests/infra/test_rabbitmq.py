@@ -42,7 +42,11 @@ def test_nothing_listens_without_tls_or_on_another_address(host: testinfra.host.
         *(f"{address}:{port}" for port in (4369, 5671, 15671, 15691, 25672)),
     }
     for port in (5671, 15671, 15691):
-        assert host.run(CURL + f"https://{address}:{port}/").rc != 60  # 60: untrusted certificate
+        handshake = host.run(
+            "timeout 10 openssl s_client -brief -verify_return_error -CAfile /etc/bulkhead/pki/ca.crt"
+            f" -verify_ip {address} -connect {address}:{port} </dev/null"
+        )
+        assert "Verification: OK" in handshake.stderr, f"{port}: {handshake.stderr}"
 
 
 def test_metrics_are_served(host: testinfra.host.Host, address: str) -> None:

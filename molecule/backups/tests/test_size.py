@@ -5,9 +5,9 @@ import os
 import large
 from backups import findings, wait_until_healthy
 
-from tests.scenario import only_long, wait_until
+from tests.scenario import SOAK, only_long, wait_until
 
-GIGABYTES = float(os.environ.get("BULKHEAD_PROOF_GIGABYTES", "20"))
+GIGABYTES = float(os.environ.get("BULKHEAD_PROOF_GIGABYTES", "20" if SOAK else "1"))
 
 
 @only_long

@@ -5,7 +5,7 @@ from workers import Cluster, wait_until
 
 from bulkhead.config.inventory import Host
 from bulkhead.operations.deploy.release import Release
-from tests.scenario import LONG, only_long
+from tests.scenario import SOAK, only_long
 
 testinfra_hosts = ["local://"]
 pytestmark = pytest.mark.usefixtures("working")
@@ -84,7 +84,7 @@ def test_standby_takes_over_when_the_lease_holders_host_dies(cluster: Cluster) -
 
 def test_scheduler_frozen_past_its_lease_writes_nothing(cluster: Cluster, working: Release) -> None:
     """Stops the scheduler repeatedly at an arbitrary instruction, and resumes it once another is active."""
-    for _ in range(5 if LONG else 1):
+    for _ in range(5 if SOAK else 1):
         wait_for_runs(cluster, 1)
         holder = acting(cluster)
         other, token = other_than(cluster, holder), cluster.token()

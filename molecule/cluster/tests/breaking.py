@@ -15,14 +15,13 @@ from bulkhead.operations.drills.lab import Nodes
 from bulkhead.operations.drills.load import Load, everything
 from bulkhead.status.facts import gather
 from bulkhead.status.view import View, view
-from tests.scenario import fail_back_addresses, wait_until
+from tests.scenario import wait_until
 
 BOOT_SECONDS = 60
 ANSWER_SECONDS = 8  # longer than the load's longest response
 # Two cores run the whole cluster, its users and the operation under test. At full pace the users take one
 # core, and requests are then lost because the machine is overloaded.
 PACE = 0.3
-SETTLE_SECONDS = 30  # of load after an operation, to catch faults that appear late
 PASSWORD = "a-long-enough-one"  # for the account that the tests create
 SSH_CONFIG = Path(os.environ["BULKHEAD_STATE"]) / "ssh_config"
 # Hosts that tests have drained, and queues that are unserved as a result. Findings about them are ignored.
@@ -46,9 +45,9 @@ def on_node(host: str, command: str, *, given: str = "") -> str:
     return result.stdout.strip()
 
 
-def users(inventory: Inventory, token: str, pace: float = PACE) -> Load:
+def users(inventory: Inventory, token: str) -> Load:
     """Every kind of request, at both public addresses."""
-    return Load(inventory, everything(inventory.public_addresses, writes=True, pace=pace), token=token)
+    return Load(inventory, everything(inventory.public_addresses, writes=True, pace=PACE), token=token)
 
 
 def wait_for_load(load: Load) -> None:
@@ -108,29 +107,30 @@ def current_problems() -> dict[str, str]:
     return problems | ({seen.operation: ""} if seen.operation else {})
 
 
-def wait_until_healthy(fab: Callable[..., subprocess.CompletedProcess[str]], seconds: float) -> None:
-    """Waits until the cluster is healthy, and prints each finding with the time it appeared.
-
-    Stop the load first: two slow cores cannot serve it and probe every host in time.
-    """
+def wait_until_healthy(seconds: float, *, except_fixed_by: str | None = None) -> None:
+    """Waits until the cluster is healthy, and prints each finding with the time it appeared."""
     started = time.monotonic()
     history: list[tuple[float, str]] = []
 
-    def well() -> bool:
+    def is_healthy() -> bool:
         problems = current_problems()
-        summary = "; ".join(problems) or "all well"
+        summary = "; ".join(problems) or "healthy"
         if not history or history[-1][1] != summary:
             history.append((time.monotonic() - started, summary))
-        # This also closes an operation that a killed controller left open there.
-        if problems and all(hint.startswith("bulkhead lb.") for hint in problems.values()):
-            fail_back_addresses(fab)
-        return not problems
+        return all(except_fixed_by and hint.startswith(except_fixed_by) for hint in problems.values())
 
     try:
         # Each poll starts a program on every host, which slows down the hosts that are recovering.
-        wait_until(well, seconds, "the cluster is healthy", poll_seconds=1)
+        wait_until(is_healthy, seconds, "the cluster is healthy", poll_seconds=1)
     finally:
         print("bulkhead status:", *(f"{at:5.1f} s  {summary}" for at, summary in history), sep="\n  ")
+
+
+def fail_back(fab: Callable[..., subprocess.CompletedProcess[str]], seconds: float) -> None:
+    """Only after a fault of a load balancer. After anything else, a VIP that has moved fails the test."""
+    wait_until_healthy(seconds, except_fixed_by="bulkhead lb.")
+    result = fab("lb.failback", "--drain-deadline=2", "--yes")
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def free_lock(inventory: Inventory) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
-from breaking import api_token, wait_until_healthy
+from breaking import api_token, fail_back, wait_until_healthy
 
 from bulkhead.operations.drills.lab import Nodes
 
@@ -20,6 +20,8 @@ def nodes(inventory, fab) -> Iterator[Nodes]:  # type: ignore[no-untyped-def]  #
     lab_nodes = Nodes(str(inventory.variables["lab_name"]))
     yield lab_nodes
     lab_nodes.heal()
+    if lab_nodes.touched & {host.name for host in inventory.hosts("load_balancers")}:
+        fail_back(fab, 120)
     if lab_nodes.was_touched:
         # A restarted broker must first fetch the messages that its queues received meanwhile.
-        wait_until_healthy(fab, 300)
+        wait_until_healthy(300)

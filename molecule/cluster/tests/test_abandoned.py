@@ -8,11 +8,11 @@ from breaking import free_lock, start
 from bulkhead.operations.drills.lab import Nodes
 from tests.abandoned import require_evacuation_survives_its_controller, require_push_survives_its_server
 from tests.forge import Forge, Person
-from tests.scenario import only_long
+from tests.scenario import only_soak
 from tests.trees import Tree
 
 
-@only_long
+@only_soak  # the scenario `storage` has it with filers
 def test_killed_evacuation_resumes_when_run_again(forge: Forge, fab: Any, alice: Person) -> None:
     trees = [Tree(forge, alice, kind, "https") for kind in ("git", "hg", "git", "hg", "git", "git")]
     require_evacuation_survives_its_controller(
@@ -20,7 +20,7 @@ def test_killed_evacuation_resumes_when_run_again(forge: Forge, fab: Any, alice:
     )
 
 
-@only_long  # the forge's own tests kill pushes
+@only_soak  # the scenario `storage` has it with filers
 def test_repository_accepts_pushes_after_a_server_dies_during_one(
     forge: Forge, nodes: Nodes, alice: Person
 ) -> None:

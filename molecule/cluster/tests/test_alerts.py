@@ -13,7 +13,7 @@ def test_failing_view_and_full_disk_deliver_their_alerts(fab):
     view = failing_view(status().database.leader, "repositories_repository", "/api/repositories", "api")
     with injected([full_disk("worker1"), view]) as results:
         assert late(results) == []
-    wait_until_healthy(fab, 120)
+    wait_until_healthy(120)
     assert_traceback_is_two_commands_away(fab)
 
 

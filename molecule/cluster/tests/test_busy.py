@@ -15,7 +15,7 @@ from breaking import PACE, connections, environment, require_nothing_lost, statu
 from bulkhead.operations.drills.load import KEPT, NEW, Client, Load, everything
 from bulkhead.status.facts import look
 from bulkhead.status.outside import client_context
-from tests.scenario import only_long, wait_until
+from tests.scenario import only_long, only_soak, wait_until
 
 POOL = "web"
 BUSY_SECONDS = 60
@@ -139,7 +139,7 @@ def slow_clients(inventory: Any, address: str) -> Iterator[list[bytes]]:
             link.close()
 
 
-@only_long  # the scenario `gunicorn` has slow clients
+@only_soak  # the scenario `gunicorn` has slow clients
 @pytest.mark.usefixtures("never_down")
 def test_slow_clients_do_not_affect_other_requests(inventory: Any, public_addresses: Any) -> None:
     addresses = [vip.address for vip in public_addresses]

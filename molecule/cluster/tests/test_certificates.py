@@ -5,7 +5,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
-from breaking import on_node, ssh, status, wait_until_healthy
+from breaking import fail_back, on_node, ssh, status, wait_until_healthy
 from cryptography import x509
 
 from bulkhead.config.inventory import Inventory
@@ -73,19 +73,22 @@ def expire(inventory: Inventory, *files: str) -> None:
             on_node(host, f"sudo tee {PKI}/{file}", given=expired)
 
 
-def assert_repaired_by_one_converge(fab: Fab, inventory: Inventory, units: dict[str, list[str]]) -> None:
-    converge = subprocess.run(
+def converge() -> None:
+    result = subprocess.run(
         ["bulkhead", "converge"], capture_output=True, text=True, timeout=1800, check=False
     )
-    print(converge.stdout, converge.stderr)
-    assert converge.returncode == 0
-    wait_until_healthy(fab, 300)
+    print(result.stdout, result.stderr)
+    assert result.returncode == 0
+
+
+def assert_repaired(inventory: Inventory, units: dict[str, list[str]]) -> None:
+    wait_until_healthy(300)
     next_year = datetime.now(UTC) + timedelta(days=365)
     served = served_until(inventory, units)
     assert not {endpoint: expiry for endpoint, expiry in served.items() if not expiry or expiry < next_year}
 
 
-def test_converge_repairs_expired_host_certificates(fab: Fab, inventory: Inventory) -> None:
+def test_converge_repairs_expired_host_certificates(inventory: Inventory) -> None:
     units = running(inventory)
     expire(inventory, "node.crt")
     for host in units:
@@ -105,7 +108,8 @@ def test_converge_repairs_expired_host_certificates(fab: Fab, inventory: Invento
     assert seen.exit_code == OUTAGE
     assert seen.findings[0].code == "certificate_expired"
     assert not any(row.answer.good for row in seen.addresses if row.answer)
-    assert_repaired_by_one_converge(fab, inventory, units)
+    converge()
+    assert_repaired(inventory, units)
 
 
 def test_converge_repairs_an_expired_ca_after_restarts(fab: Fab, inventory: Inventory) -> None:
@@ -124,4 +128,6 @@ def test_converge_repairs_an_expired_ca_after_restarts(fab: Fab, inventory: Inve
     seen = status()
     assert seen.exit_code == OUTAGE
     assert seen.findings[0].code == "ca_expired"
-    assert_repaired_by_one_converge(fab, inventory, units)
+    converge()
+    fail_back(fab, 300)  # HAProxy has restarted
+    assert_repaired(inventory, units)

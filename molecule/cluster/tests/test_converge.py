@@ -35,7 +35,7 @@ def _recorded():
 
 
 @pytest.mark.usefixtures("_recorded")
-def test_every_kind_of_drift_is_found_and_repaired(inventory, fab):
+def test_every_kind_of_drift_is_found_and_repaired(inventory):
     databases = [host.name for host in inventory.hosts("databases")]
     recovery = f"{PSQL} -c 'SELECT pg_is_in_recovery()'"
     (primary,) = (host for host in databases if on_node(host, recovery).strip() == "f")
@@ -79,7 +79,7 @@ def test_every_kind_of_drift_is_found_and_repaired(inventory, fab):
     on_node("lb2", "systemctl is-active haproxy-meter.service")
     on_node("worker1", f"openssl x509 -in {CERTIFICATE} -checkend {365 * 86400}")
     assert " 0 changed on 13 hosts" in converge("--full")
-    wait_until_healthy(fab, 120)
+    wait_until_healthy(120)
 
 
 @pytest.mark.usefixtures("_recorded")

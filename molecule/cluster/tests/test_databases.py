@@ -3,7 +3,6 @@
 import json
 import os
 import subprocess
-import time
 from pathlib import Path
 
 import breaking
@@ -66,17 +65,16 @@ def first_secrets():
 
 
 @only_long
-def test_every_password_changes_and_no_request_fails(inventory, token, fab, first_secrets):
-    output = bulkhead("secrets", "--rotate")  # changes only the file
-    breaking.environment.cache_clear()
-    wait_until_healthy(fab, 60)  # operations still log in before the converge
+def test_every_password_changes_and_no_request_fails(inventory, token, first_secrets):
     with users(inventory, token) as load:
         wait_for_load(load)
+        output = bulkhead("secrets", "--rotate")  # changes only the file
+        breaking.environment.cache_clear()
+        wait_until_healthy(60)  # operations still log in before the converge
         output += bulkhead("converge")
-        time.sleep(breaking.SETTLE_SECONDS)
+        wait_until_healthy(120)
     print(output, load.told)
     require_nothing_lost(load)
-    wait_until_healthy(fab, 120)
 
     new = secrets.read(SECRETS_FILE)
     assert [name for name in secrets.ROTATED if new[name] == first_secrets[name]] == []

@@ -1,8 +1,8 @@
 """`bulkhead deploy` and `bulkhead rollback` under load: no request is lost, a bad release is rolled back, and
 a deploy that was interrupted anywhere can be completed. Each test prints the requests and the losses.
 
-One deploy is killed and resumed at each step in turn. For each step, another deploy is killed there and
-rolled back. The short form deploys only one bad release, with the workers drained.
+One deploy is killed and resumed at each step in turn. Others are killed at one step and rolled back.
+The short form deploys only one bad release, with the workers drained.
 """
 
 import re
@@ -20,7 +20,6 @@ from typing import Any
 import made_releases
 import pytest
 from breaking import (
-    SETTLE_SECONDS,
     aside,
     free_lock,
     on_node,
@@ -40,7 +39,7 @@ from bulkhead.operations.deploy.facts import gather
 from bulkhead.operations.drills.lab import Nodes
 from bulkhead.operations.drills.load import REQUEST_SECONDS, Load, Sample
 from tests.forge import Forge, Person
-from tests.scenario import LONG, only_long, shortened, wait_until
+from tests.scenario import LONG, only_long, only_soak, shortened, wait_until
 from tests.trees import Tree, pushing
 
 STEP_SECONDS = 300  # timeout for the output line that a test waits for
@@ -138,7 +137,7 @@ class Cluster:
     def require_healthy(self, release: str) -> None:
         """All hosts on this release, none drained, no operation open, the lock free, nothing wrong."""
         assert self.release() == release
-        wait_until_healthy(self.fab, WELL_SECONDS)
+        wait_until_healthy(WELL_SECONDS)
 
 
 @pytest.fixture(scope="module")
@@ -202,11 +201,10 @@ def test_deploy_rollback_and_deploy_again_lose_nothing(
     ):
         with users(cluster.inventory, token) as load, pushing(trees, clone=True):
             cluster.done(*arguments)
-            time.sleep(SETTLE_SECONDS)
+            cluster.require_healthy(release)
         print(load.told)
         require_nothing_lost(load)
         responses += load.releases
-        cluster.require_healthy(release)
     for tree in trees:
         tree.prove()
         assert not tree.refused, "a push had to be retried"
@@ -253,7 +251,7 @@ def test_deploy_resumes_after_being_killed_at_each_step(cluster: Cluster, load: 
 
 @only_long
 @pytest.mark.usefixtures("requests_only")
-@pytest.mark.parametrize("place", PLACES)
+@pytest.mark.parametrize("place", shortened(PLACES, ("sending", "a worker switches", "drained"), only_soak))
 def test_killed_deploy_is_rolled_back(place: str, cluster: Cluster, load: Load) -> None:
     before, after = cluster.release(), cluster.other()
     if place == "sending":  # a release that no host has yet

@@ -1,7 +1,5 @@
-"""Drills on the whole cluster, with real faults and real load. Each must restore the previous state.
-
-Whether a gap is within its budget also depends on the machine. The report shows it, but no test asserts it.
-"""
+"""Drills on the whole cluster, with real faults and real load. Each must restore the previous state, and
+stay within the lab's budgets."""
 
 import re
 import signal
@@ -18,8 +16,6 @@ from bulkhead.operations.drills.faults import FAULTS
 from tests.scenario import only_long, wait_until
 
 SECONDS = 4
-# The default rate can saturate two cores. Then keepalived is late, and a VIP moves before the fault.
-RATE = "--rate=15"
 DRAIN = "--drain-deadline=2"  # database sessions never close by themselves
 # A dead controller's lock expires with its lease. test_lock waits for a lease of full length.
 LEASE_SECONDS = 30
@@ -28,7 +24,6 @@ from bulkhead import lock
 lock.LEASE_SECONDS = {LEASE_SECONDS}
 from fabric.main import program
 program.run()"""
-OVER_BUDGET = 5
 BEGIN_SECONDS = 120
 TOLD_SECONDS = 60
 Fab = Callable[..., subprocess.CompletedProcess[str]]
@@ -37,15 +32,15 @@ Fab = Callable[..., subprocess.CompletedProcess[str]]
 @only_long
 @pytest.mark.parametrize("name", FAULTS)
 def test_drill_reports_its_result_and_restores_the_cluster(name: str, fab: Fab) -> None:
-    result = fab("drill", name, f"--duration={SECONDS}", RATE, DRAIN, "--yes")
+    result = fab("drill", name, f"--duration={SECONDS}", DRAIN, "--yes")
     print(result.stdout + result.stderr)
-    assert result.returncode in (0, OVER_BUDGET)
+    assert result.returncode == 0
     match = re.search(r"Report: (\S+[.]html)", result.stdout)
     assert match is not None
     page = Path(match[1]).read_text()
-    assert ("within its budgets" in page) == (result.returncode == 0)
+    assert "within its budgets" in page
     assert "<svg" in page
-    wait_until_healthy(fab, 60)
+    wait_until_healthy(60)
 
 
 @only_long
@@ -71,4 +66,4 @@ def test_interrupted_drill_is_reported_and_can_be_healed(fab: Fab) -> None:
     )
     healed = fab("drill", "heal", DRAIN, "--yes")
     assert healed.returncode == 0, healed.stdout + healed.stderr
-    wait_until_healthy(fab, 60)
+    wait_until_healthy(60)

@@ -1,9 +1,5 @@
 """Virtual IPs on the load balancers: planned moves that clients do not notice, faults that they notice
 briefly, and interrupted operations. Each test prints the requests, the losses and each change of owner.
-
-Short form: failover and failback of each public VIP and the internal one, a restart, busy cores, unreachable
-back ends, exhausted connections and a full disk. The scenario `keepalived` and test_drill cover load balancer
-faults. Long form: everything, and 20 moves.
 """
 
 import itertools
@@ -18,7 +14,15 @@ from threading import Thread
 from typing import Any
 
 import pytest
-from breaking import free_lock, on_node, require_nothing_lost, users, wait_for_load, wait_until_healthy
+from breaking import (
+    fail_back,
+    free_lock,
+    on_node,
+    require_nothing_lost,
+    users,
+    wait_for_load,
+    wait_until_healthy,
+)
 from test_deploy import Running
 from test_failures import Writer, answers, repositories
 from watching import Gaps, Owners
@@ -29,7 +33,7 @@ from bulkhead.operations.drills.load import Load
 from bulkhead.operations.failover.balancers import HAND_OVER, HOLD_DIRECTORY
 from bulkhead.status.outside import client_context, public_name
 from tests.flood import flood
-from tests.scenario import LONG, only_long, stays, wait_until
+from tests.scenario import SOAK, only_long, only_soak, shortened, stays, wait_until
 
 # Longer than the load's longest response, and shorter than the lifetime of HAProxy's old workers.
 DEADLINE = 40
@@ -62,16 +66,23 @@ def owners(nodes: Nodes, inventory: Inventory, balancers: list[str]) -> Owners:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def begun(fab: Any) -> None:
-    wait_until_healthy(fab, WELL_SECONDS)
+def begun() -> None:
+    wait_until_healthy(WELL_SECONDS)
 
 
 @pytest.fixture(autouse=True)
-def home(fab: Any, balancers: list[str]) -> Iterator[None]:
+def home(balancers: list[str]) -> Iterator[None]:
     """After a test, every address is on the owner that the inventory names, and nothing is left behind."""
     yield
-    wait_until_healthy(fab, WELL_SECONDS)
+    wait_until_healthy(WELL_SECONDS)
     wait_until(lambda: left_on(balancers) == {}, MOVED_SECONDS, "no hand-over is left")
+
+
+@pytest.fixture
+def fails_back(fab: Any) -> Iterator[None]:
+    """For a test whose fault moves addresses."""
+    yield
+    fail_back(fab, WELL_SECONDS)
 
 
 def left_on(balancers: Sequence[str]) -> dict[str, Any]:
@@ -128,7 +139,7 @@ def test_planned_failover_and_failback_lose_no_request(
     inventory: Inventory, fab: Any, loads: Callable[[], Load], owners: Owners
 ) -> None:
     """Covers new connections, keep-alive connections, writes, and responses that outlast a move."""
-    rounds = 20 if LONG else 2
+    rounds = 20 if SOAK else 2
     requests = lost = streams = 0
     started = time.monotonic()
     with owners:
@@ -204,7 +215,7 @@ def test_failover_of_the_internal_vip_loses_no_committed_row(
     assert lost == []
 
 
-@only_long  # test_patch.py uses the same rolling runner
+@only_long
 @pytest.mark.parametrize("name", ["lb.restart", "lb.reload", "lb.patch"])
 def test_load_balancer_maintenance_loses_no_request(
     name: str, inventory: Inventory, fab: Any, loads: Callable[[], Load], balancers: list[str]
@@ -230,6 +241,7 @@ def test_keepalived_reload_keeps_the_vrrp_process_and_its_priority(inventory: In
 
 
 @only_long
+@pytest.mark.usefixtures("fails_back")
 def test_hand_over_expires_when_its_controller_dies(
     inventory: Inventory, fab: Any, loads: Callable[[], Load], balancers: list[str]
 ) -> None:
@@ -265,7 +277,9 @@ REPAIR = "sudo systemctl kill -s CONT haproxy || :; sudo systemctl start haproxy
 
 
 @only_long
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.usefixtures("fails_back")
+# test_drill has the others.
+@pytest.mark.parametrize("fault", shortened(FAULTS, ("HAProxy hangs", "keepalived killed"), only_soak))
 def test_vips_fail_over_quickly_after_a_fault(
     fault: str,
     inventory: Inventory,
@@ -357,6 +371,7 @@ def test_partition_between_the_load_balancers_loses_no_request(
 
 
 @only_long
+@pytest.mark.usefixtures("fails_back")
 def test_isolated_load_balancer_gives_up_its_vips(
     inventory: Inventory, owners: Owners, balancers: list[str]
 ) -> None:
@@ -404,6 +419,7 @@ def test_cpu_load_moves_no_vip(owners: Owners, balancers: list[str]) -> None:
 
 
 @only_long
+@pytest.mark.usefixtures("fails_back")
 def test_load_balancer_without_back_ends_keeps_its_vips_until_a_failover(
     inventory: Inventory, fab: Any, outside: Any, owners: Owners
 ) -> None:
@@ -420,7 +436,7 @@ def test_load_balancer_without_back_ends_keeps_its_vips_until_a_failover(
         assert answers(outside, address.address, "/readyz")
 
 
-@only_long  # the scenario `haproxy` has a flood
+@only_long
 def test_connection_flood_moves_no_vip(
     inventory: Inventory, loads: Callable[[], Load], owners: Owners
 ) -> None:

@@ -1,5 +1,5 @@
 """The addresses keep serving when any one host is lost. Losing the PostgreSQL primary loses no committed row
-and fails no read. Short form: a load balancer; long form: every host.
+and fails no read.
 """
 
 import json
@@ -16,7 +16,7 @@ from breaking import on_node, require_nothing_lost
 
 from bulkhead.operations.drills.load import Load, everything
 from bulkhead.status.outside import client_context
-from tests.scenario import only_long, wait_until
+from tests.scenario import only_long, only_soak, shortened, wait_until
 
 # The recovery time promised to users of the cluster.
 ANSWERS_WITHIN_SECONDS = 10
@@ -36,8 +36,12 @@ def answers(outside: Any, address: str, path: str) -> bool:
     return answered(outside, address, path).startswith("200 ")
 
 
-@only_long  # the scenario `three_hosts` kills the primary and the owner of a VIP
-@pytest.mark.parametrize("host", ["lb1", "lb2", "app1", "app2", "builder1", "replica", "leader"])
+HOSTS = ("lb1", "lb2", "app1", "app2", "builder1", "replica", "leader")
+
+
+@only_long
+# The drills kill a load balancer, and test_bulk_load.py the primary.
+@pytest.mark.parametrize("host", shortened(HOSTS, ("app1", "replica"), only_soak))
 def test_site_responds_after_the_loss_of_any_one_host(
     host: str, nodes: Any, outside: Any, public_addresses: Any, fab: Any, fab_healthy: Any
 ) -> None:
@@ -86,7 +90,6 @@ class Writer:
     url: str
     token: str
     context: Any
-    pause_seconds: float = 0.1
     acknowledged: list[str] = field(default_factory=list)
     written_at: list[float] = field(default_factory=list)
     stop: Event = field(default_factory=Event)
@@ -111,7 +114,7 @@ class Writer:
             if self.write(name):
                 self.acknowledged.append(name)
                 self.written_at.append(time.monotonic())
-            self.stop.wait(self.pause_seconds)
+            self.stop.wait(0.1)
 
 
 def repositories(outside: Any, address: str) -> set[str]:
@@ -125,7 +128,7 @@ def repositories(outside: Any, address: str) -> set[str]:
     return present
 
 
-@only_long  # test_bulk_load.py kills the primary while its standbys are far behind, which is harder
+@only_soak  # test_bulk_load.py kills the primary while its standbys are far behind, which is harder
 def test_loss_of_the_primary_loses_no_committed_row_and_fails_no_read(
     nodes: Any, inventory: Any, public_addresses: Any, fab_healthy: Any, token: str, outside: Any
 ) -> None:

@@ -2,17 +2,17 @@
 
 from breaking import require_nothing_lost, ssh, status, users, wait_for_load, wait_until_healthy
 
-from tests.scenario import only_long
+from tests.scenario import only_soak
 
 
-@only_long
+@only_soak
 def test_hosts_leave_the_cluster_and_are_added_again(inventory, token, fab):
     def bulkhead(*arguments):
         result = fab(*arguments, "--yes", timeout=1200)
         print(result.stdout)
         assert result.returncode == 0, result.stderr
 
-    wait_until_healthy(fab, 120)
+    wait_until_healthy(120)
     with users(inventory, token) as load:
         wait_for_load(load)
         bulkhead("host.remove", "app2")
@@ -24,4 +24,4 @@ def test_hosts_leave_the_cluster_and_are_added_again(inventory, token, fab):
     assert retired == {"app2", "mq3"}
     print(fab("status").stdout)
     bulkhead("host.add", "app2,mq3")
-    wait_until_healthy(fab, 120)
+    wait_until_healthy(120)

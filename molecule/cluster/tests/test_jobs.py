@@ -17,7 +17,7 @@ import pytest
 from breaking import PASSWORD, on_node
 
 from bulkhead.status.outside import client_context
-from tests.scenario import only_long, wait_until
+from tests.scenario import only_soak, wait_until
 
 JOBS_DONE_SECONDS = 120
 LEASE_SECONDS = 60
@@ -85,7 +85,7 @@ def holder(workers: list[str]) -> str:
     return next((host for host in workers if on_node(host, status).startswith("holds the lease")), "")
 
 
-@only_long  # the scenarios `celery` and `rabbitmq` cover lost brokers and schedulers
+@only_soak  # the scenarios `celery` and `rabbitmq` cover lost brokers and schedulers
 @pytest.mark.parametrize("loss", ["a broker killed", "a broker frozen", "the scheduler's host killed"])
 def test_jobs_continue_after_the_loss_of_a_broker_or_the_scheduler(
     loss: str, nodes: Any, inventory: Any, browser: Browser, public_addresses: Any, token: str, fab: Any

@@ -50,7 +50,7 @@ def test_killed_operation_is_reported_and_its_lock_expires(inventory: Inventory,
     assert result.returncode == 0, result.stdout + result.stderr
     results = [(entry["name"], entry["result"]) for entry in json.loads(fab("ledger", "--json").stdout)]
     assert results[-2:] == [("drain", "interrupted"), ("undrain", "done")]
-    wait_until_healthy(fab, 120)
+    wait_until_healthy(120)
 
 
 class NoStore:

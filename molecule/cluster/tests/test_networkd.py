@@ -7,13 +7,13 @@ from watching import Owners
 
 from bulkhead.config.inventory import Inventory
 from bulkhead.operations.drills.lab import Nodes
-from tests.scenario import only_long, stays, wait_until
+from tests.scenario import only_soak, stays, wait_until
 
 BEGIN_SECONDS = 10
 LASTS_SECONDS = 3  # time to check stability: several times as long as an election
 
 
-@only_long  # the scenario `keepalived` restarts networkd
+@only_soak  # the scenario `keepalived` restarts networkd
 def test_networkd_restart_moves_no_vip_and_loses_no_request(
     inventory: Inventory, nodes: Nodes, token: str
 ) -> None:

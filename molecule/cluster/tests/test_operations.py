@@ -66,7 +66,7 @@ def workers(inventory: Any, fab: Any) -> Iterator[list[str]]:
     yield names
     for name in names:
         assert fab("undrain", name, "--yes").returncode == 0
-    wait_until_healthy(fab, 120)
+    wait_until_healthy(120)
 
 
 @only_long

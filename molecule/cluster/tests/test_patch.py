@@ -13,7 +13,6 @@ from threading import Thread
 import pytest
 from breaking import (
     ANSWER_SECONDS,
-    PACE,
     free_lock,
     on_node,
     require_nothing_lost,
@@ -28,11 +27,9 @@ from bulkhead.config.places import project
 from bulkhead.operations.machine import STARTED
 from bulkhead.status.outside import client_context
 from tests.packages import NEEDS_REBOOT, PACKAGE, SERVICE, offer_upgrade
-from tests.scenario import only_long, wait_until
+from tests.scenario import only_long, only_soak, shortened, wait_until
 
 BATCH = 20  # jobs
-# Between two rows, and between two jobs. Each row adds two jobs, and apt needs its share of the two cores.
-PAUSE_SECONDS = 2
 PATCH_SECONDS = 3600
 OPTIONS = ("--yes", f"--drain-deadline={ANSWER_SECONDS}")
 
@@ -49,24 +46,23 @@ def is_upgraded(host):
     return PACKAGE not in on_node(host, "apt-get --simulate upgrade")
 
 
-def patch(fab, *arguments, options=OPTIONS):
-    result = fab("patch", *arguments, *options, timeout=PATCH_SECONDS)
+def patch(fab, *arguments):
+    result = fab("patch", *arguments, *OPTIONS, timeout=PATCH_SECONDS)
     print(result.stdout)
     assert result.returncode == 0, result.stderr
     return result.stdout
 
 
 @pytest.fixture(autouse=True)
-def healthy(fab):
-    """After a patch, `status` makes apt count the updates again on every host, which takes minutes."""
-    wait_until_healthy(fab, 300)
+def healthy():
+    wait_until_healthy(120)
     yield
-    wait_until_healthy(fab, 300)
+    wait_until_healthy(120)
 
 
 @contextmanager
-def loaded(inventory, token, pace=PACE):
-    with users(inventory, token, pace) as load:
+def loaded(inventory, token):
+    with users(inventory, token) as load:
         wait_for_load(load)
         yield
     print(load.told)
@@ -95,7 +91,7 @@ def test_outdated_service_restarts_without_a_reboot(fab):
 
 
 @only_long
-@pytest.mark.parametrize("host", ["app1", "worker1", "mq1"])
+@pytest.mark.parametrize("host", shortened(("app1", "worker1", "mq1"), ("app1",), only_soak))
 def test_patch_resumes_after_the_controller_is_killed(host, inventory, token, fab):
     offer(host, "touch /run/upgrading; sleep 10; echo finished")
     on_node(host, "sudo rm -f /run/upgrading")
@@ -143,7 +139,7 @@ def test_dead_host_blocks_its_tier_only(nodes, fab):
     assert is_upgraded("worker1")
 
 
-@only_long
+@only_soak  # the scenarios `three_hosts` and `monitors` reboot every host under load
 def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside, monkeypatch):
     # The load must outlast the patch.
     monkeypatch.setattr("bulkhead.operations.drills.load.LONGEST_SECONDS", 2 * PATCH_SECONDS)
@@ -152,7 +148,7 @@ def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside, 
         offer(host, NEEDS_REBOOT)
     before = boots(hosts)
     address = inventory.public_addresses[0]
-    writer = Writer(f"https://{address}", token, client_context(inventory), PAUSE_SECONDS)
+    writer = Writer(f"https://{address}", token, client_context(inventory))
     prefix, batches = f"patch-{uuid.uuid4().hex[:8]}", []
 
     def send_jobs():
@@ -160,7 +156,7 @@ def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside, 
         for number, host in enumerate(itertools.cycle(["app1", "app2"])):
             if writer.stop.wait(2):
                 return
-            options = f"--number {BATCH} --seconds {PAUSE_SECONDS} --pause {PAUSE_SECONDS}"
+            options = f"--number {BATCH} --seconds 1 --pause 0.5"
             with making_jobs(host, f"'{prefix} {number}'", options) as batch:
                 if batch.wait() == 0:
                     batches.append(number)
@@ -169,13 +165,12 @@ def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside, 
     for thread in threads:
         thread.start()
     try:
-        with loaded(inventory, token, PACE / 3):  # the rows and jobs are the rest of the load
-            # A keep-alive client leaves a draining load balancer with its next request, up to 5 s later.
-            patch(fab, options=("--yes", "--drain-deadline=20"))
+        with loaded(inventory, token):
+            patch(fab)
     finally:
         writer.stop.set()
         for thread in threads:
-            thread.join(BATCH * PAUSE_SECONDS + 60)
+            thread.join(60)
     after = boots(hosts)
     assert [host for host in hosts if after[host] == before[host] or not is_upgraded(host)] == []
     lost = set(writer.acknowledged) - repositories(outside, address)

@@ -3,7 +3,6 @@
 The load uses keep-alive connections through HAProxy and never retries, so every lost request counts.
 """
 
-import os
 import re
 import shlex
 import subprocess
@@ -19,12 +18,11 @@ from bulkhead.operations.deploy.build import find_or_build
 from bulkhead.operations.deploy.release import Release
 from bulkhead.operations.deploy.request import DeployRequest
 from bulkhead.operations.deploy.run import operate
-from tests.scenario import converge, shortened, wait_until
+from tests.scenario import SOAK, converge, shortened, wait_until
 
 testinfra_hosts = ["local://"]
 DEPLOY = DeployRequest("deploy", options={"bake": 0}, yes=True)
-# `make prove` runs more rounds for more confidence.
-ROUNDS = 5 if os.environ.get("BULKHEAD_PROOF") == "long" else 1
+ROUNDS = 5 if SOAK else 1
 
 
 def test_switch_under_load_loses_no_request_and_completes_a_stream(

@@ -40,13 +40,13 @@ from bulkhead.operations.failover.balancers import (
     parse,
 )
 from bulkhead.operations.failover.move import Move
-from tests.scenario import LONG
+from tests.scenario import SOAK
 
 __all__ = ["repaired"]  # the fixture of the other file is used here too
 
 nodes = ("vrrp1", "vrrp2")
 OWN = {"vrrp1": ("198.18.13.11", "fd00:198:18:13::11"), "vrrp2": ("198.18.13.12", "fd00:198:18:13::12")}
-MOVES = 20 if LONG else 6  # three times there and back
+MOVES = 20 if SOAK else 6  # three times there and back
 STREAM_PIECES = 80  # 50 ms each, so a stream outlasts a move and the check after it
 # The offset of tcpi_total_retrans, a connection's retransmissions, in `struct tcp_info` of <linux/tcp.h>.
 SENT_AGAIN = slice(100, 104)

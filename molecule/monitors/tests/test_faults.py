@@ -20,7 +20,9 @@ from bulkhead.cluster.monitors import monitors_of
 from bulkhead.operations.drills.lab import Nodes
 from scripts.alert_reference import PIPELINE_SECONDS, alerts
 from tests.alert_faults import (
+    WITHOUT_VIPS,
     Fault,
+    absent,
     commands,
     failing_view,
     full_disk,
@@ -29,6 +31,7 @@ from tests.alert_faults import (
     late,
     query,
     row,
+    selectors,
     sql,
     wait_until_clear,
 )
@@ -50,16 +53,9 @@ ABSENT = re.compile(
     r"""bulkhead_(
         unit_failed | operation_(running|step|interrupted|end) | release_info\{release=""  # at times
         | cloud_address | load_balancer_certificate_days\{ | timer_ | \w+\{kind="beat"  # not in this lab
-        | acme_ | host_endpoint_up | load_balancer_drained  # with ACME, or without VIPs
     )""",
     re.VERBOSE,
 )
-
-
-def selectors(expression: str) -> set[str]:
-    expression = re.sub(r"\b(by|on|group_left|group_right) \(.*?\)|, \"[^\"]*\"", "", expression)
-    tokens = re.findall(r"\b[a-z]\w*\b(?:\{.*?\}|(?! *\())", expression)
-    return set(tokens) - {"and", "or", "unless", "offset"}
 
 
 def stopped(hosts: Sequence[str], unit: str) -> AbstractContextManager[None]:
@@ -113,30 +109,25 @@ def primary_and_standbys() -> list[str]:
 
 @pytest.fixture
 def recovery() -> Iterator[None]:
-    """Afterwards, moves the VIPs back, which nothing does by itself, and waits for a healthy status."""
+    """After faults that include a load balancer, whose VIPs do not move back by themselves."""
     yield
 
     def has_recovered() -> bool:
-        codes = {code for code, _ in findings()}
-        if codes == {"vip_failed_over"}:
-            bulkhead("lb.failback", "--yes", "--drain-deadline=2")
-        return not codes
+        return {code for code, _ in findings()} <= {"vip_failed_over"}
 
     wait_until(has_recovered, 2 * RECOVERY_SECONDS, "the cluster has recovered", poll_seconds=5)
+    bulkhead("lb.failback", "--yes", "--drain-deadline=2")
+    healthy_status()
 
 
 def test_rules_select_series_that_exist() -> None:
-    used = {selector for alert in alerts().values() for selector in selectors(alert.expression)}
-    expected = sorted(selector for selector in used if not ABSENT.match(selector))
+    expected = [text for text in selectors() if not ABSENT.match(text) and not WITHOUT_VIPS.match(text)]
     assert len(expected) > 100
-    missing = " or ".join(
-        f'label_replace(absent({text}), "n", "{n}", "", "")' for n, text in enumerate(expected)
-    )
     with Connections() as connections:
         monitor = monitors_of(inventory(), connections)[0]
         groups = monitor.prometheus("rules")["groups"]
     wait_until_clear(lambda labels: labels["alertname"] in ("MetricsMissing", "CollectorFailing"))
-    assert [expected[int(labels["n"])] for labels in query(missing)] == []
+    assert absent(expected) == []
     healthy = {rule["name"] for group in groups for rule in group["rules"] if rule["health"] == "ok"}
     assert alerts().keys() - healthy == set()
     assert query("node_textfile_scrape_error == 1") == []

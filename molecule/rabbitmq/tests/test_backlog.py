@@ -11,14 +11,15 @@ from typing import Any
 import pytest
 from cluster import MEMBERS, bulkhead, converge, fill, node, wait_until_healthy
 
-from tests.scenario import only_long, wait_until
+from tests.scenario import SOAK, only_long, wait_until
 
 pytestmark = only_long
 
 HOST_MEGABYTES = 1024
 SYSTEM_MEGABYTES = 128
 RECOVERY_SECONDS = 600
-QUEUES = int(os.environ.get("BULKHEAD_PROOF_QUEUES", "2000"))  # with 500 messages each, on average
+# With 500 messages each, on average.
+QUEUES = int(os.environ.get("BULKHEAD_PROOF_QUEUES", "2000" if SOAK else "200"))
 
 
 @contextmanager

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from bulkhead.config.inventory import load
+from tests.scenario import SOAK
 from tests.sequence.cluster import Cluster
 from tests.sequence.operations import OPERATIONS, first_backup
 from tests.sequence.steps import Step, generate, parse
@@ -15,8 +16,8 @@ from tests.sequence.steps import Step, generate, parse
 def sequences() -> dict[str, list[Step]]:
     if text := os.environ.get("BULKHEAD_SEQUENCE_STEPS"):
         return {"replay": parse(OPERATIONS, text)}
-    length = int(os.environ.get("BULKHEAD_SEQUENCE_LENGTH", "20"))
-    seeds = os.environ.get("BULKHEAD_SEQUENCE_SEEDS", "1 2 3").split()
+    length = int(os.environ.get("BULKHEAD_SEQUENCE_LENGTH", 20 if SOAK else len(OPERATIONS)))
+    seeds = os.environ.get("BULKHEAD_SEQUENCE_SEEDS", "1 2 3" if SOAK else "1").split()
     return {f"seed {seed}": generate(OPERATIONS, int(seed), length) for seed in seeds}
 
 
@@ -58,5 +59,5 @@ def test_cluster_is_healthy_and_has_the_right_rows_after_each_step(name: str) ->
                 run_step(cluster, number, step)
     except Exception as error:
         cluster.log(f"FAILED {number}: {error}")
-        # The hint comes first, because scripts/scenarios shows only the first lines of an error.
+        # The hint comes first, because scripts/prove shows only the first lines of an error.
         pytest.fail(f"{replay_hint(name, steps[:number])}\n{error}")

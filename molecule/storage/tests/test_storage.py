@@ -11,19 +11,19 @@ from tests.abandoned import (
     wait_for_progress,
 )
 from tests.forge import Forge, Person
-from tests.scenario import LONG
+from tests.scenario import SOAK
 from tests.storage import Node
 from tests.trees import Tree, pushing
 
 testinfra_hosts = ["local://"]
 
-ROUNDS = 5 if LONG else 1
-MOVED = 24 if LONG else 8
+ROUNDS = 5 if SOAK else 1
+MOVED = 24 if SOAK else 8
 FROZEN_SECONDS = 20
 KINDS = ("git", "hg")
 TRANSPORTS = ("https", "ssh")
-# Every way to push. The short form has each kind and each transport once, because all share two cores.
-WAYS = [(kind, over) for kind in KINDS for over in TRANSPORTS] if LONG else [("git", "ssh"), ("hg", "https")]
+# Every way to push. Otherwise each kind and each transport occurs once.
+WAYS = [(kind, over) for kind in KINDS for over in TRANSPORTS] if SOAK else [("git", "ssh"), ("hg", "https")]
 
 
 @pytest.mark.parametrize("kind", KINDS)

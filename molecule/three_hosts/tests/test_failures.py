@@ -1,6 +1,7 @@
 """Three hosts without virtual IPs survive a deploy, a patch and the loss of any one of them."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -8,7 +9,7 @@ from bulkhead.config import inventory
 from bulkhead.errors import RefusedError
 from bulkhead.operations.machine import STARTED
 from tests.health_checked_site import health
-from tests.lab_operator import STATE, bulkhead, container, findings, healthy_status, on, run
+from tests.lab_operator import STATE, bulkhead, container, findings, healthy_status, on, run, status
 from tests.load import Load
 from tests.scenario import only_long
 from tests.sequence.site import PATIENT_SECONDS, Site
@@ -41,8 +42,19 @@ def test_deploy_and_rollback_fail_no_request(load: Load) -> None:
     with load.counted("deploy and rollback") as counts:
         edition = deploy_next_edition()
         assert editions() == [edition] * 3
+        healthy_status()
         bulkhead("rollback", "--yes")
     assert editions() == before
+    assert not counts.failed
+
+
+@only_long
+def test_several_operators_who_poll_the_status_disturb_nothing(load: Load) -> None:
+    primary = healthy_status()["database"]["leader"]
+    with load.counted("30 runs of status, three at a time") as counts, ThreadPoolExecutor(3) as operators:
+        reports = list(operators.map(lambda _: status(), range(30)))
+    assert [report["findings"] for report in reports if report["findings"]] == []
+    assert {report["database"]["leader"] for report in reports} == {primary}
     assert not counts.failed
 
 

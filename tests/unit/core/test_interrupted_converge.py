@@ -5,11 +5,11 @@ import random
 
 import pytest
 
-from tests.scenario import only_long
+from tests.scenario import SOAK, only_long
 from tests.stand_ins.hosts import INTERRUPTIONS, SERVICES, StandIns
 
 pytestmark = pytest.mark.real_programs
-SEEDS = os.environ.get("BULKHEAD_CONVERGE_SEEDS", "1 2 3").split()
+SEEDS = os.environ.get("BULKHEAD_CONVERGE_SEEDS", "1 2 3" if SOAK else "1").split()
 
 
 @pytest.fixture
