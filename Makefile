@@ -6,13 +6,6 @@ SHELL := /bin/bash
 
 LAB := scripts/with-environment lab
 SCENARIOS := three_hosts
-# `make prove` runs these one at a time, because each needs the entire machine.
-SOLO_SCENARIOS := storage backups sequence hosts monitors tutorial three_hosts growth rabbitmq
-# Then these in parallel: single roles, which the two clusters also verify, and the faults of single features.
-# keepalived has the shortest timeouts, so it runs late, when only short scenarios are left.
-LONG_SCENARIOS := postgres restore nfs_server gunicorn celery pgbouncer project cloud nfs_client \
-    repository_ssh processes valkey cloud_addresses database_import volume_backups staging acme firewall haproxy \
-    etcd pki keepalived base
 
 .PHONY: help
 help: ## List the targets
@@ -49,7 +42,7 @@ coverage: env ## Report the unit tests' coverage, also as HTML in .cache/coverag
 
 .PHONY: scenarios
 scenarios: check-image
-	@scripts/scenarios $(SCENARIOS)
+	@scripts/prove --short $(SCENARIOS)
 
 .PHONY: scenario
 scenario: env image ## Run one Molecule scenario: make scenario NAME=haproxy
@@ -60,8 +53,12 @@ infra: env ## Run tests/infra against the running lab
 	@$(LAB) pytest tests/infra
 
 .PHONY: prove
-prove: env image ## Run all scenarios with their long tests; resumes an earlier run of this commit
-	@scripts/prove unit cluster upgrade $(SOLO_SCENARIOS) '$(LONG_SCENARIOS)'
+prove: env image ## Test every documented promise once, or only PART=1, 2 or 3, or STEPS='hosts growth'
+	@scripts/prove $(if $(PART),--part $(PART)) $(STEPS)
+
+.PHONY: soak
+soak: env image ## Test with many rounds and seeds, large sizes, and a virtual machine. Takes STEPS too
+	@scripts/prove --soak $(STEPS)
 
 .PHONY: docs
 docs: env ## Generate the reference pages of the manual

@@ -194,13 +194,15 @@
     lab_state: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}"
     lab_container: "{{ lab_name }}-{{ inventory_hostname }}"
     lab_status: "{{ hostvars['localhost'].lab_states[lab_container] | default('absent') }}"
+    # lab/snapshot sets the variable.
+    lab_default_image: "{{ 'snapshot-' ~ lab_container if lookup('ansible.builtin.env', 'BULKHEAD_SNAPSHOT') else 'node' }}"
     # podman's arguments for a host that shares the machine's kernel, and for one that boots its own (docs/adr/0018). In
     # a container, systemd treats the arguments of PID 1 as the kernel command line.
     lab_kinds:
       shared: >-
         {{ ['--systemd=always', '--cap-add=NET_ADMIN,NET_RAW,SYS_ADMIN,SYS_NICE']
            + (['--sysctl'] | product(lab_sysctls | default([])) | map('join', '=') | list)
-           + ['localhost/bulkhead-' ~ lab_image | default('node') ~ ':latest', '/sbin/init']
+           + ['localhost/bulkhead-' ~ lab_image | default(lab_default_image) ~ ':latest', '/sbin/init']
            + (['systemd.wants='] | product(['cloud-init.target', 'systemd-networkd.service',
               'systemd-networkd-wait-online.service'] if lab_cloud_image | default(false) else []) | map('join')
               | list) }}

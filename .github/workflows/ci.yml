@@ -47,7 +47,10 @@ jobs:
   prove:
     if: vars.LAB_RUNNER != '' && (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
     runs-on: ${{ vars.LAB_RUNNER }}
-    timeout-minutes: 1440
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix: {part: [1, 2, 3]}
     steps:
       - *checkout
-      - run: make prove
+      - run: make prove PART=${{ matrix.part }}

@@ -4,6 +4,7 @@ scenario:
   name: cluster
   # check: a dry run must also be accurate on hosts that were never converged.
   test_sequence: [create, check, converge, idempotence, verify, destroy]
+  check_sequence: [check]
 verifier:
   env:
     # `make prove` builds the hosts under `linear`, which skips no plays. The tests need the default strategy.
