@@ -128,7 +128,7 @@ def test_unknown_name_runs_nothing(checkout, arguments):
     assert "seven" in checkout.output
 
 
-def test_prove_has_every_scenario():
+def test_prove_has_every_scenario_with_containers():
     parts = tomllib.loads((ROOT / "scripts/steps.toml").read_text())["prove"]
     scenarios = {file.parent.name for file in ROOT.glob("molecule/*/molecule.yml")}
-    assert scenarios - set(re.findall(r"\w+", str(parts))) == set()
+    assert scenarios - set(re.findall(r"\w+", str(parts))) == {"virtual_machine"}

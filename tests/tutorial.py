@@ -1,0 +1,88 @@
+"""A reader of docs/tutorial.md, with Bulkhead from a wheel, an SSH key, and trust in pebble."""
+
+from __future__ import annotations
+
+import os
+import pty
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+import yaml
+
+from tests.lab_operator import STATE
+from tests.pebble import Pebble
+
+ROOT = Path(__file__).resolve().parents[1]
+DOMAIN = "shop.example.org"
+
+
+def commands(logins: Sequence[str]) -> list[str]:
+    """The tutorial's commands, for these hosts."""
+    page = (ROOT / "docs/tutorial.md").read_text()
+    text = "".join(re.findall(r"^```sh\n(.*?)^```", page, re.MULTILINE | re.DOTALL)).replace("\\\n", "")
+    text = re.sub(r"(?<=--hosts )\S+", ",".join(logins), text)
+    assert "203.0.113." not in text, "a command would contact a host outside the lab"
+    return text.splitlines()
+
+
+class Reader:
+    """Works in `home`/work. The application must be in `home`/shop."""
+
+    def __init__(self, home: Path, pebble: Pebble, addresses: Sequence[str], command_seconds: int) -> None:
+        self.home, self.pebble, self.command_seconds = home, pebble, command_seconds
+        self.directory = home / "work"
+        self.directory.mkdir()
+        programs = Path(sys.executable).parent
+        subprocess.run([programs / "uv", "build", "--quiet", "--wheel", "--out-dir", home, ROOT], check=True)
+        install = [programs / "uv", "pip", "install", "--quiet", "--no-deps", "--target", home / "packages"]
+        subprocess.run([*install, *home.glob("*.whl")], check=True)
+        # ssh ignores $HOME, so a wrapper gives it this configuration.
+        (home / "ssh_config").write_text(
+            f"IdentityFile {STATE}/ssh_key\nUserKnownHostsFile {home}/known_hosts\n"
+        )
+        (home / "bin").mkdir()
+        (home / "bin/ssh").write_text(f'#!/bin/sh\nexec {shutil.which("ssh")} -F {home}/ssh_config "$@"\n')
+        (home / "bin/ssh").chmod(0o755)
+        (home / "root.crt").write_text(pebble.root())
+        dns = f"resolve {DOMAIN}:443:{','.join(addresses)}"
+        (home / ".curlrc").write_text(f"fail\nno-progress-meter\ncacert {home}/root.crt\n{dns}\n")
+        path = f"{home}/bin:{programs}:{os.defpath}"
+        self.environment = {"HOME": str(home), "PATH": path, "PYTHONPATH": str(home / "packages")}
+
+    def run(self, command: str, *, capture: bool = False) -> subprocess.CompletedProcess[str]:
+        """Answers yes to a few prompts."""
+        keyboard, terminal = pty.openpty()
+        try:
+            os.write(keyboard, b"yes\n" * 5)
+            return subprocess.run(
+                shlex.split(command),
+                cwd=self.directory,
+                env=self.environment,
+                stdin=terminal,
+                capture_output=capture,
+                text=True,
+                timeout=self.command_seconds,
+                check=False,
+            )
+        finally:
+            os.close(keyboard)
+            os.close(terminal)
+
+    def follow(self, lines: Sequence[str]) -> None:
+        for line in lines:
+            arguments, started = shlex.split(line), time.monotonic()
+            print(f"\n$ {shlex.join(arguments)}", flush=True)
+            if arguments[0] == "cd":
+                self.directory /= arguments[1]
+                continue
+            assert self.run(line).returncode == 0, line
+            print(f"({time.monotonic() - started:.0f} s)")
+            if arguments[1] == "new":
+                variables = self.directory / arguments[2] / "inventories/production/group_vars/all"
+                (variables / "pebble.yml").write_text(yaml.safe_dump(self.pebble.variables()))
