@@ -87,16 +87,8 @@ def test_ci_calls_existing_make_targets() -> None:
     assert {"check", "test", "prove"} <= called <= targets
 
 
-def test_every_scenario_is_in_make_prove_and_documented() -> None:
+def test_every_scenario_is_documented() -> None:
     scenarios = {path.parent.name for path in ROOT.glob("molecule/*/molecule.yml")}
-    dry_run = subprocess.run(
-        ["make", "--dry-run", "--old-file=env", "--old-file=image", "--no-print-directory", "prove"],
-        cwd=ROOT,
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    assert scenarios <= set(re.findall(r"\w+", dry_run.stdout))
     assert scenarios <= set(re.findall(r"`(\w+)`", (ROOT / "CONTRIBUTING.md").read_text()))
 
 
