@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 
-from bulkhead.renamed import renamed
-
 # Control characters other than tab and line feed, and bidirectional overrides.
 _CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 
@@ -15,7 +13,6 @@ def escaped(text: str) -> str:
     return _CONTROL.sub(lambda match: match[0].encode("unicode_escape").decode(), text.replace("\r\n", "\n"))
 
 
-@renamed(mend="hint")
 class Error(Exception):
     """`message` says what happened and where; `hint` says what to run or change."""
 
@@ -66,7 +63,6 @@ class HeldError(FailedError):
     exit_code = 8
 
 
-@renamed(mend="hint")
 class HostError(FailedError):
     """A failure on one host; `host` is its inventory name."""
 
@@ -98,7 +94,6 @@ class UntrustedHostError(UnreachableError):
     exit_code = 2
 
 
-@renamed(mend="hint")
 class CommandError(HostError):
     """A command on a host exited with a code other than 0."""
 

@@ -1,11 +1,13 @@
 """Modules under the names that they had in earlier releases: they can still be imported, with a warning.
 
 `MODULES` lists modules and packages. `PARTS` lists modules that were split: their names are found in all
-parts. `NAMES` lists objects that were moved or renamed, whether their module still exists or not.
+parts. `NAMES` lists objects that were moved or renamed, whether their module still exists or not. `MEMBERS`
+lists renamed arguments, methods and attributes, by the current name of their function or class.
 """
 
 from __future__ import annotations
 
+import functools
 import importlib
 import importlib.util
 import sys
@@ -14,6 +16,8 @@ from collections.abc import Sequence
 from importlib.abc import InspectLoader, MetaPathFinder
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
+
+from bulkhead.renamed import renamed
 
 MODULES = {
     "application": "config.application",
@@ -76,7 +80,61 @@ MODULES = {
     "node.valkey": "node.caches.valkey",
     "node.valkey_member": "node.caches.valkey_member",
     "operation": "operations.base",
+    "operations.alerts": "operations.commands.alerts",
+    "operations.base": "operations.skeleton.operation",
     "operations.brokers": "operations.maintenance.brokers",
+    "operations.cloud": "operations.commands.cloud",
+    "operations.command": "operations.commands.app_run",
+    "operations.commands.databases.hold": "operations.tiers.load_balancers.hold",
+    "operations.commands.databases.members": "operations.tiers.databases.members",
+    "operations.commands.databases.stored": "operations.tiers.databases.stored",
+    "operations.commands.deploy.additions": "operations.releases.build.additions",
+    "operations.commands.deploy.bake": "operations.commands.deploy.judge.bake",
+    "operations.commands.deploy.build": "operations.releases.build.run",
+    "operations.commands.deploy.build_unit": "operations.releases.build.unit",
+    "operations.commands.deploy.checks": "operations.tiers.application.checks",
+    "operations.commands.deploy.cluster": "operations.tiers.application.cluster",
+    "operations.commands.deploy.distribution": "operations.releases.store.distribution",
+    "operations.commands.deploy.facts": "operations.tiers.application.facts",
+    "operations.commands.deploy.failure": "operations.releases.failure",
+    "operations.commands.deploy.git": "operations.releases.build.git",
+    "operations.commands.deploy.indexes": "operations.releases.build.indexes",
+    "operations.commands.deploy.inputs": "operations.releases.build.inputs",
+    "operations.commands.deploy.live_release": "operations.releases.store.live_release",
+    "operations.commands.deploy.outside": "operations.commands.deploy.judge.outside",
+    "operations.commands.deploy.placeholders": "operations.releases.build.placeholders",
+    "operations.commands.deploy.poetry": "operations.releases.build.poetry",
+    "operations.commands.deploy.proven": "operations.commands.deploy.restore_warning",
+    "operations.commands.deploy.release": "operations.releases.manifest",
+    "operations.commands.deploy.requirements": "operations.releases.build.requirements",
+    "operations.commands.deploy.shared": "operations.releases.store.shared",
+    "operations.commands.deploy.source": "operations.releases.build.source",
+    "operations.commands.deploy.staging": "operations.releases.store.staging",
+    "operations.commands.deploy.store": "operations.releases.store.local",
+    "operations.commands.deploy.uv": "operations.releases.build.uv",
+    "operations.commands.deploy.verdict": "operations.commands.deploy.judge.verdict",
+    "operations.commands.deploy.watch": "operations.commands.deploy.judge.watch",
+    "operations.commands.deploy.way_back": "operations.commands.deploy.rollback",
+    "operations.commands.drain.worker_cluster": "operations.tiers.workers.cluster",
+    "operations.commands.drills.lab": "operations.skeleton.containers",
+    "operations.commands.hosts.brokers": "operations.tiers.brokers.membership",
+    "operations.commands.hosts.databases": "operations.tiers.databases.membership",
+    "operations.commands.hosts.membership": "operations.skeleton.membership",
+    "operations.commands.hosts.stateless": "operations.tiers.monitors",
+    "operations.commands.hosts.storage": "operations.tiers.backups",
+    "operations.commands.hosts.survey": "operations.skeleton.survey",
+    "operations.commands.restore.choice": "operations.tiers.databases.restore.choice",
+    "operations.commands.restore.clients": "operations.tiers.databases.restore.clients",
+    "operations.commands.restore.cluster": "operations.tiers.databases.restore.cluster",
+    "operations.commands.restore.history": "operations.tiers.databases.restore.history",
+    "operations.commands.restore.moment": "operations.skeleton.moment",
+    "operations.commands.restore.plan": "operations.tiers.databases.restore.plan",
+    "operations.commands.restore.recover": "operations.commands.recover",
+    "operations.commands.restore.source": "operations.tiers.databases.restore.source",
+    "operations.commands.restore.update": "operations.tiers.databases.restore.update",
+    "operations.converge": "operations.commands.converge.run",
+    "operations.database_import": "operations.commands.database_import",
+    "operations.databases": "operations.commands.databases",
     "operations.databases.import_checks": "operations.database_import.checks",
     "operations.databases.import_cluster": "operations.database_import.cluster",
     "operations.databases.import_run": "operations.database_import.run",
@@ -84,8 +142,34 @@ MODULES = {
     "operations.databases.import_state": "operations.database_import.state",
     "operations.databases.import_switch": "operations.database_import.switch",
     "operations.databases.patch": "operations.maintenance.databases",
+    "operations.dead_letters": "operations.commands.dead_letters",
+    "operations.deploy": "operations.commands.deploy",
+    "operations.drain": "operations.commands.drain",
+    "operations.drills": "operations.commands.drills",
+    "operations.facade": "operations.skeleton.facade",
+    "operations.failover": "operations.tiers.load_balancers",
     "operations.failover.upkeep": "operations.maintenance.load_balancers",
+    "operations.hosts": "operations.commands.hosts",
+    "operations.inspection": "projects.inspection",
+    "operations.lab": "projects.lab",
+    "operations.layout": "projects.layout",
+    "operations.light_lab": "projects.light_lab",
+    "operations.logs": "operations.commands.logs",
+    "operations.machine": "operations.skeleton.machine",
+    "operations.maintenance": "operations.commands.maintenance",
+    "operations.new": "projects.new",
+    "operations.project": "projects.files",
+    "operations.restore": "operations.commands.restore",
+    "operations.rolling": "operations.skeleton.rolling",
+    "operations.stop": "operations.skeleton.stop",
+    "operations.storage": "operations.commands.storage",
     "operations.storage_cluster": "operations.storage.cluster",
+    "operations.tiers.base": "operations.skeleton.service",
+    "operations.tiers.load_balancers.fitness": "operations.tiers.load_balancers.readiness",
+    "operations.tiers.load_balancers.operation": "operations.tiers.load_balancers.failover",
+    "operations.tiers.own_addresses": "operations.tiers.load_balancers.own_addresses",
+    "operations.unchanged": "operations.commands.converge.unchanged",
+    "operations.volume_backups": "operations.commands.volume_backups",
     "operations.volume_screen": "operations.storage.volume_screen",
     "operations.volumes": "operations.storage.volumes",
     "operations.worker_cluster": "operations.drain.worker_cluster",
@@ -109,6 +193,20 @@ MODULES = {
     "secrets": "config.secrets",
     "shape": "config.shape",
     "signals": "terminal.signals",
+    "status.acme": "status.tiers.load_balancers.acme",
+    "status.addresses": "status.tiers.load_balancers.addresses",
+    "status.background": "status.tiers.workers.background",
+    "status.backups": "status.tiers.databases.backups",
+    "status.brokers": "status.tiers.brokers.members",
+    "status.busy": "status.tiers.app_servers.busy",
+    "status.caches": "status.tiers.caches",
+    "status.cloud": "status.tiers.load_balancers.cloud",
+    "status.database": "status.tiers.databases.members",
+    "status.fencing": "status.tiers.databases.fencing",
+    "status.monitors": "status.tiers.monitors",
+    "status.queues": "status.tiers.brokers.queues",
+    "status.traffic": "status.tiers.app_servers.traffic",
+    "status.workers": "status.tiers.workers.consumers",
     "timeline": "operations.deploy.timeline",
     "traffic": "cluster.traffic",
     "verdict": "operations.deploy.verdict",
@@ -123,21 +221,79 @@ PARTS = {
     "failover.upkeep": ["operations.tiers.load_balancers"],
     "node.database_pair": ["node.database_import.objects"],
     "node.import_start": ["node.database_import.schema"],
+    "node.probes.logins": ["node.databases.login", "node.brokers.login", "node.caches.login"],
+    "node.probes.node": [
+        "node.probing",
+        "node.load_balancers.probe",
+        "node.databases.probe",
+        "node.brokers.probe",
+        "node.caches.probe",
+        "node.application.probe",
+        "node.monitors.probe",
+    ],
     "operations.brokers": ["operations.tiers.brokers", "operations.tiers.base"],
+    "operations.commands.converge.run": ["operations.skeleton.playbooks"],
+    "operations.commands.databases.switchover": ["operations.tiers.databases.switchover"],
+    "operations.commands.deploy.cluster": ["operations.releases.program"],
+    "operations.commands.deploy.migrations": ["operations.releases.migrations"],
+    "operations.commands.deploy.node": ["operations.skeleton.stop", "operations.tiers.app_servers.drain"],
+    "operations.commands.deploy.plan": [
+        "operations.tiers.app_servers.pools",
+        "operations.tiers.application.hosts",
+    ],
+    "operations.commands.deploy.resume": ["cluster.history"],
+    "operations.commands.hosts.plan": ["operations.skeleton.membership"],
+    "operations.commands.hosts.stateless": [
+        "operations.tiers.load_balancers.membership",
+        "operations.tiers.app_servers.membership",
+        "operations.tiers.workers.membership",
+        "operations.tiers.witnesses",
+        "operations.tiers.caches",
+    ],
+    "operations.commands.hosts.storage": ["operations.tiers.filers"],
     "operations.databases.patch": ["operations.tiers.databases", "operations.tiers.base"],
     "operations.failover.upkeep": ["operations.tiers.load_balancers"],
+    "operations.tiers.app_servers": ["operations.tiers.app_servers.service"],
+    "operations.tiers.application.cluster": ["operations.tiers.app_servers.drain"],
+    "operations.tiers.application.facts": ["operations.tiers.app_servers.pools"],
+    "operations.tiers.brokers": ["operations.tiers.brokers.service"],
+    "operations.tiers.databases": ["operations.tiers.databases.service"],
+    "operations.tiers.load_balancers": ["operations.tiers.load_balancers.service"],
+    "operations.tiers.load_balancers.failover": ["operations.commands.failover"],
+    "operations.tiers.workers": ["operations.tiers.workers.service"],
     "release": [
         "operations.deploy.source",
         "operations.deploy.inputs",
         "operations.deploy.store",
         "operations.deploy.build",
     ],
-    "rollout.drain": ["operations.drain.server"],
+    "rollout.drain": ["operations.drain.server", "operations.drain.request"],
+    "status.facts": [
+        "status.host_facts",
+        "status.tiers.load_balancers.tier",
+        "status.tiers.databases.tier",
+        "status.tiers.brokers.facts",
+        "status.tiers.brokers.tier",
+        "status.tiers.app_servers.tier",
+    ],
+    "status.pools": ["status.tiers.brokers.tier", "status.tiers.caches", "status.tiers.catalog"],
+    "status.render": ["status.widgets", "status.tiers.brokers.screen"],
     "volumes": ["operations.storage.cluster", "operations.storage.volume_screen"],
     "workers": ["operations.drain.worker_cluster", "operations.drain.worker"],
 }
 
 NAMES = {
+    "cluster.aws.kinds.Found": "cluster.aws.kinds.Resource",
+    "cluster.backups.Node": "cluster.backups.HostBackups",
+    "cluster.connections.each": "cluster.connections.map_hosts",
+    "cluster.patroni.Member": "cluster.patroni.PatroniMember",
+    "cluster.patroni.Node": "cluster.patroni.PatroniState",
+    "cluster.rabbitmq.Member": "cluster.rabbitmq.BrokerMember",
+    "cluster.ssh.words_of": "cluster.ssh.message_of",
+    "cluster.valkey.Member": "cluster.valkey.CacheMember",
+    "config.environment.Node": "config.environment.HostVariables",
+    "config.schema.Whole": "config.schema.NonNegative",
+    "config.sizes.Node": "config.sizes.HostCapacity",
     "connections.HANDSHAKE_TIMEOUT_SECONDS": "cluster.ssh.HANDSHAKE_TIMEOUT_SECONDS",
     "drills.budgets.Line": "operations.drills.budgets.Measurement",
     "drills.budgets.told": "operations.drills.budgets.by_kind",
@@ -162,15 +318,70 @@ NAMES = {
     "failover.upkeep.Work": "operations.maintenance.load_balancers.Maintenance",
     "failover.wires.Wires": "operations.failover.neighbours.NeighbourTable",
     "inventory.ROOT": "config.places.FILES",
+    "node.application.command.LOOK_SECONDS": "node.application.command.POLL_SECONDS",
+    "node.application.prefetch.LOOK_SECONDS": "node.application.prefetch.POLL_SECONDS",
+    "node.application.queue_worker.LOOK_SECONDS": "node.application.queue_worker.CHECK_SECONDS",
     "node.cloud.connect": "node.load_balancers.cloud_addresses.connect",
+    "node.database_import.look.look": "node.database_import.look.inspect",
     "node.database_restore.host.NO_PROBLEM": "node.postgres_backup.repository.READABLE",
+    "node.database_restore.host.look": "node.database_restore.host.inspect",
+    "node.database_restore.place.Wish": "node.database_restore.place.RestoreOrder",
+    "node.databases.postgres_watch.LOOK_SECONDS": "node.databases.postgres_watch.POLL_SECONDS",
     "node.import_start.INDEX_SECONDS": "operations.database_import.cluster.STEP_SECONDS",
+    "node.load_balancers.cloud_addresses.LOOK_SECONDS": "node.load_balancers.cloud_addresses.OWNER_POLL_SECONDS",
+    "node.load_balancers.hand_over.own_words": "node.load_balancers.hand_over.own_identifiers",
+    "node.load_balancers.hand_over.tell": "node.load_balancers.hand_over.print_state",
+    "node.load_balancers.hand_over.tell_connections": "node.load_balancers.hand_over.print_connections",
+    "node.load_balancers.haproxy_old_workers.SECONDS_BETWEEN_LOOKS": "node.load_balancers.haproxy_old_workers.POLL_SECONDS",
+    "node.postgres_backup.commands.LOOK": "node.postgres_backup.commands.STATE_QUERY",
+    "node.postgres_backup.commands.LOOK_SECONDS": "node.postgres_backup.commands.QUERY_SECONDS",
+    "node.postgres_backup.commands.Member": "node.postgres_backup.commands.LocalPostgres",
+    "node.probes.node.LOOKS": "node.probes.node.SAMPLES",
+    "node.probes.node.LOOKS_APART_SECONDS": "node.probes.node.SAMPLE_INTERVAL_SECONDS",
+    "node.probes.node.LOOKS_KEPT_SECONDS": "node.probes.node.SAMPLES_KEPT_SECONDS",
+    "node.release.commands.act": "node.release.commands.run_action",
+    "node.release.host.Node": "node.release.host.ApplicationHost",
+    "node.release.journal.last_words": "node.release.journal.last_output",
+    "node.volume_backup.back_up.TELL_SECONDS": "node.volume_backup.back_up.PROGRESS_SECONDS",
+    "node.volume_backup.commands.WORDS": "node.volume_backup.commands.ACTIONS",
+    "node.volume_backup.restoring.look": "node.volume_backup.restoring.inspect",
+    "operations.commands.database_import.cluster.LOOK_SECONDS": "operations.commands.database_import.cluster.QUERY_SECONDS",
+    "operations.commands.database_import.run.LOOK_SECONDS": "operations.commands.database_import.run.PROGRESS_POLL_SECONDS",
+    "operations.commands.deploy.resume.read": "operations.commands.deploy.resume.past_operations",
+    "operations.commands.deploy.rollback.WayBack": "operations.commands.deploy.rollback.Rollback",
+    "operations.commands.drain.request.typed": "operations.commands.drain.request.command_line",
+    "operations.commands.drills.page.words": "operations.commands.drills.page.describe",
+    "operations.commands.drills.recording.WORD_SECONDS": "operations.commands.drills.recording.CLAIM_SECONDS",
+    "operations.commands.drills.recovery.WELL_POLL_SECONDS": "operations.commands.drills.recovery.HEALTHY_POLL_SECONDS",
+    "operations.commands.drills.recovery.WELL_SECONDS": "operations.commands.drills.recovery.HEALTHY_SECONDS",
+    "operations.commands.drills.recovery.move_when_fit": "operations.commands.drills.recovery.move_when_ready",
+    "operations.commands.drills.recovery.require_well": "operations.commands.drills.recovery.require_healthy",
+    "operations.commands.drills.watch.LOOK_SECONDS": "operations.commands.drills.watch.SAMPLE_SECONDS",
+    "operations.commands.hosts.stateless.Caches": "operations.commands.hosts.stateless.CacheMembership",
+    "operations.commands.storage.cluster.LOOK_SECONDS": "operations.commands.storage.cluster.QUERY_SECONDS",
+    "operations.commands.volume_backups.hosts.Found": "operations.commands.volume_backups.hosts.VolumeSnapshots",
+    "operations.commands.volume_backups.hosts.LOOK_SECONDS": "operations.commands.volume_backups.hosts.QUERY_SECONDS",
+    "operations.commands.volume_backups.hosts.found_of": "operations.commands.volume_backups.hosts.parse_snapshots",
     "operations.databases.import_cluster.PROGRAM": "cluster.programs.AS_POSTGRES",
     "operations.deploy.cluster.BUSY": "cluster.programs.BUSY",
     "operations.deploy.cluster.POLL_SECONDS": "cluster.programs.POLL_SECONDS",
     "operations.restore.cluster.NOT_THERE": "cluster.programs.NOT_INSTALLED",
+    "operations.tiers.app_servers.pools.room": "operations.tiers.app_servers.pools.spare_servers",
+    "operations.tiers.brokers.membership.Brokers": "operations.tiers.brokers.membership.BrokerMembership",
+    "operations.tiers.databases.members.require_whole": "operations.tiers.databases.members.require_healthy",
+    "operations.tiers.databases.members.why_unfit": "operations.tiers.databases.members.why_ineligible",
+    "operations.tiers.databases.membership.Databases": "operations.tiers.databases.membership.DatabaseMembership",
+    "operations.tiers.databases.restore.cluster.LOOK_SECONDS": "operations.tiers.databases.restore.cluster.QUERY_SECONDS",
+    "operations.tiers.databases.restore.cluster.WORDS": "operations.tiers.databases.restore.cluster.PHASES",
+    "operations.tiers.databases.restore.plan.Member": "operations.tiers.databases.restore.plan.DatabaseHost",
+    "operations.tiers.load_balancers.invariants.SERVERS_TOLD": "operations.tiers.load_balancers.invariants.DRAINS_REPORTED",
+    "operations.tiers.load_balancers.invariants.look": "operations.tiers.load_balancers.invariants.check_all",
+    "operations.tiers.load_balancers.invariants.told_servers": "operations.tiers.load_balancers.invariants.reports_drains",
+    "operations.tiers.load_balancers.neighbours.LOOK": "operations.tiers.load_balancers.neighbours.SHOW",
+    "operations.tiers.load_balancers.readiness.require_fit": "operations.tiers.load_balancers.readiness.require_ready",
     "operations.volume_backups.hosts.NOT_THERE": "cluster.programs.NOT_INSTALLED",
     "patroni.Cluster": "cluster.patroni.PostgresCluster",
+    "projects.new.environment.Member": "projects.new.environment.NewHost",
     "rabbitmq.Cluster": "cluster.rabbitmq.BrokerCluster",
     "release.DEFAULT_STORE": "config.inventory.DEFAULT_STORE",
     "release.store_of": "config.inventory.store_of",
@@ -198,6 +409,13 @@ NAMES = {
     "rollout.together.together": "operations.deploy.node.in_parallel",
     "rollout.watch.Span": "operations.deploy.watch.ServicePeriod",
     "rollout.watch.Watch": "operations.deploy.watch.TrafficWatch",
+    "status.facts.look": "status.facts.probe_hosts",
+    "status.host_facts.Node": "status.host_facts.HostFacts",
+    "status.tiers.databases.backups.PROVEN_SECONDS": "status.tiers.databases.backups.VERIFIED_SECONDS",
+    "status.tiers.databases.members.Member": "status.tiers.databases.members.MemberRow",
+    "status.tiers.workers.consumers.WELL": "status.tiers.workers.consumers.RUNNING",
+    "status.view.ALL_WELL": "status.view.HEALTHY",
+    "status.view.SOMETHING_WRONG": "status.view.DEGRADED",
     "terminal.screen.Unheard": "terminal.screen.SafeStream",
     "volumes.Cluster": "operations.storage.cluster.StorageCluster",
     "volumes.Kept": "operations.storage.cluster.RepositoryMove",
@@ -208,6 +426,212 @@ NAMES = {
     "waiting.tried_until": "cluster.waiting.retry_until",
     "workers.Cluster": "operations.drain.worker_cluster.WorkerCluster",
     "workers.RealCluster": "operations.drain.worker_cluster.RealWorkerCluster",
+}
+
+MEMBERS = {
+    "cli.program:with_one_operand": {"words": "arguments"},
+    "cluster.aws.balancer:Balancer.correct": {"found": "resource"},
+    "cluster.aws.balancer:Balancer.remove": {"found": "resource"},
+    "cluster.aws.balancer:Listener.remove": {"found": "resource"},
+    "cluster.aws.balancer:Targets.correct": {"found": "resource"},
+    "cluster.aws.balancer:Targets.remove": {"found": "resource"},
+    "cluster.aws.bucket:Bucket.correct": {"found": "resource"},
+    "cluster.aws.bucket:Bucket.remove": {"found": "resource"},
+    "cluster.aws.firewall:Firewall.remove": {"found": "resource"},
+    "cluster.aws.firewall:Rules.correct": {"found": "resource"},
+    "cluster.aws.firewall:Rules.remove": {"found": "resource"},
+    "cluster.aws.kinds:Account": {"found": "resources"},
+    "cluster.aws.kinds:Fixed.correct": {"found": "resource"},
+    "cluster.aws.kinds:Kind.correct": {"found": "resource"},
+    "cluster.aws.kinds:Kind.remove": {"found": "resource"},
+    "cluster.aws.machines:Address.remove": {"found": "resource"},
+    "cluster.aws.machines:Attachment.correct": {"found": "resource"},
+    "cluster.aws.machines:Attachment.remove": {"found": "resource"},
+    "cluster.aws.machines:Disk.remove": {"found": "resource"},
+    "cluster.aws.machines:Machine.correct": {"found": "resource"},
+    "cluster.aws.machines:Machine.remove": {"found": "resource"},
+    "cluster.aws.network:Gateway.correct": {"found": "resource"},
+    "cluster.aws.network:Gateway.remove": {"found": "resource"},
+    "cluster.aws.network:Network.remove": {"found": "resource"},
+    "cluster.aws.network:Routes.correct": {"found": "resource"},
+    "cluster.aws.network:Routes.remove": {"found": "resource"},
+    "cluster.aws.network:Subnet.correct": {"found": "resource"},
+    "cluster.aws.network:Subnet.remove": {"found": "resource"},
+    "cluster.aws.parts:compare": {"found": "resources"},
+    "cluster.aws.roles:Profile.correct": {"found": "resource"},
+    "cluster.aws.roles:Profile.remove": {"found": "resource"},
+    "cluster.aws.roles:Role.correct": {"found": "resource"},
+    "cluster.aws.roles:Role.remove": {"found": "resource"},
+    "cluster.backups:HostBackups": {"proven": "verified", "proven_in": "verified_in"},
+    "cluster.backups:parse": {"found": "data"},
+    "cluster.connections:Connections": {"each": "map_hosts"},
+    "cluster.disks:parse": {"found": "data"},
+    "cluster.rabbitmq:from_metrics": {"told": "reports"},
+    "cluster.ssh:ProxySocket": {"last_words": "last_output"},
+    "cluster.valkey:parse": {"found": "data"},
+    "cluster.volume_backups:Volume": {"proven": "verified"},
+    "cluster.volume_backups:parse": {"found": "data"},
+    "cluster.volume_backups:volume_of": {"found": "data"},
+    "cluster.waiting:poll_until": {"look": "poll", "good": "is_done"},
+    "config.filers:mounted_otherwise": {"found": "mounted"},
+    "config.problem:Problem": {"mend": "hint"},
+    "errors:CommandError": {"mend": "hint"},
+    "errors:Error": {"mend": "hint"},
+    "errors:HostError": {"mend": "hint"},
+    "node.application.command:Command": {"words": "arguments"},
+    "node.application.command:Command.wait": {"look": "poll"},
+    "node.application.command:program_of": {"words": "arguments"},
+    "node.application.repository_ssh:key_line": {"found": "data"},
+    "node.caches.valkey:Valkey": {"look": "inspect"},
+    "node.caches.valkey:command": {"words": "arguments"},
+    "node.database_restore.commands:begin": {"wish": "order"},
+    "node.database_restore.commands:run": {"wish": "order"},
+    "node.database_restore.drill:check": {"wish": "order"},
+    "node.database_restore.drill:publish": {"wish": "order"},
+    "node.database_restore.place:Place": {"wish": "order", "write_wish": "write_order"},
+    "node.database_restore.place:Place.write_order": {"wish": "order"},
+    "node.database_restore.recovery:restore": {"wish": "order"},
+    "node.database_restore.recovery:write_settings": {"wish": "order"},
+    "node.databases.postgres_watch:Watch": {"look": "inspect"},
+    "node.load_balancers.address_guard:Network": {"tell": "announce"},
+    "node.load_balancers.cloud:CloudAddress.of": {"found": "data"},
+    "node.load_balancers.probe:marked": {"room": "directory"},
+    "node.postgres_backup.commands:LocalPostgres": {"look": "inspect"},
+    "node.postgres_backup.plan:backup_of": {"found": "data"},
+    "node.postgres_backup.repository:Repository": {"look": "inspect"},
+    "node.postgres_backup.repository:Repository.back_up": {"look": "poll"},
+    "node.release.application:after": {"words": "arguments"},
+    "node.release.application:run": {"words": "arguments"},
+    "node.release.commands:change": {"words": "args"},
+    "node.release.commands:release_id": {"word": "text"},
+    "node.release.commands:run_action": {"words": "args"},
+    "node.volume_backup.commands:restore": {"found": "configuration"},
+    "node.volume_backup.references:run": {"words": "arguments"},
+    "node.volume_backup.restic:Restic.back_up": {"tell": "report_progress"},
+    "node.volume_backup.restic:snapshot_of": {"found": "data"},
+    "operations.commands.cloud.run:show": {"found": "changes"},
+    "operations.commands.database_import.checks:Problem": {"mend": "hint"},
+    "operations.commands.database_import.checks:problems": {"way_back": "replicates_back"},
+    "operations.commands.database_import.checks:require": {"found": "detected"},
+    "operations.commands.database_import.cluster:ImportCluster": {"look": "inspect"},
+    "operations.commands.database_import.run:begin": {"way_back": "replicates_back"},
+    "operations.commands.database_import.state:Import": {"found": "facts", "way_back": "replicates_back"},
+    "operations.commands.database_import.state:stage_of": {"found": "facts"},
+    "operations.commands.deploy.judge.verdict:Verdict": {"words": "summary"},
+    "operations.commands.deploy.judge.watch:TrafficWatch.followed": {"tell": "report"},
+    "operations.commands.deploy.migrations:parse": {"told": "output"},
+    "operations.commands.deploy.node:Switcher.wait": {"what": "state", "well": "condition"},
+    "operations.commands.deploy.node:in_parallel": {"each": "arguments"},
+    "operations.commands.deploy.plan:DeployPlan": {"way_back": "rollback_target"},
+    "operations.commands.deploy.run:operate": {"wish": "request"},
+    "operations.commands.drain.request:command_line": {"wish": "request"},
+    "operations.commands.drain.run:drain": {"wish": "request"},
+    "operations.commands.drain.run:undrain": {"wish": "request"},
+    "operations.commands.drills.load:Load": {"told": "summary"},
+    "operations.commands.drills.recording:Recording": {"words": "claims"},
+    "operations.commands.drills.recovery:bring_back": {"words": "message"},
+    "operations.commands.drills.recovery:require_healthy": {"mend": "hint", "words": "message"},
+    "operations.commands.drills.run:operate": {"wish": "request"},
+    "operations.commands.drills.run:require_meant": {"wish": "request"},
+    "operations.commands.drills.scene:RealScene": {
+        "well": "is_healthy",
+        "mend": "repair",
+        "mend_all": "repair_all",
+    },
+    "operations.commands.drills.scene:Scene": {
+        "well": "is_healthy",
+        "mend": "repair",
+        "mend_all": "repair_all",
+    },
+    "operations.commands.drills.watch:AddressWatch": {"words": "claims"},
+    "operations.commands.drills.watch:ClaimReader": {"words": "claims"},
+    "operations.commands.maintenance.load_balancers:Maintenance": {
+        "told": "description",
+        "mends": "fixes",
+        "cuts": "closes_connections",
+    },
+    "operations.commands.storage.cluster:Outcome": {"words": "message"},
+    "operations.commands.storage.cluster:RealStorageCluster": {"look": "inspect"},
+    "operations.commands.storage.cluster:StorageCluster": {"look": "inspect"},
+    "operations.commands.volume_backups.hosts:RealVolumeHosts": {"look": "inspect"},
+    "operations.commands.volume_backups.hosts:VolumeHosts": {"look": "inspect"},
+    "operations.commands.volume_backups.restore:choose": {"found": "available"},
+    "operations.commands.volume_backups.restore:choose_last_good": {"found": "available"},
+    "operations.commands.volume_backups.restore:lines": {"found": "available"},
+    "operations.releases.failure:failure": {"mend": "hint"},
+    "operations.releases.migrations:that_ran": {"said": "output"},
+    "operations.releases.program:call": {"words": "command"},
+    "operations.skeleton.containers:Nodes": {"mend": "repair"},
+    "operations.skeleton.facade:Facade": {"look": "inspect"},
+    "operations.skeleton.facade:Hosts": {"look": "inspect"},
+    "operations.skeleton.operation:Operation": {"is_wanted": "confirm"},
+    "operations.skeleton.operation:Operation.has_nothing_to_do": {"words": "message"},
+    "operations.tiers.app_servers.drain:active_sockets": {"told": "output"},
+    "operations.tiers.application.hosts:AppNode": {"whole": "consistent"},
+    "operations.tiers.application.hosts:Target": {"words": "description"},
+    "operations.tiers.brokers.service:Brokers": {"look": "inspect"},
+    "operations.tiers.brokers.service:RealBrokers": {"look": "inspect"},
+    "operations.tiers.databases.members:Members": {"look": "inspect"},
+    "operations.tiers.databases.members:RealMembers": {"look": "inspect"},
+    "operations.tiers.databases.restore.cluster:Databases": {"look": "inspect"},
+    "operations.tiers.databases.restore.cluster:RealDatabases": {"look": "inspect"},
+    "operations.tiers.databases.restore.plan:RestorePlan": {"way_back": "untouched_primary"},
+    "operations.tiers.databases.restore.source:Restored": {"led": "resumed"},
+    "operations.tiers.load_balancers.balancers:LoadBalancers": {
+        "look": "inspect",
+        "tell": "hand_over_states",
+    },
+    "operations.tiers.load_balancers.balancers:RealLoadBalancers": {
+        "look": "inspect",
+        "tell": "hand_over_states",
+    },
+    "operations.tiers.load_balancers.balancers:parse": {"found": "data"},
+    "operations.tiers.load_balancers.checks:Scope": {"mends": "fixes"},
+    "operations.tiers.load_balancers.checks:before": {"told": "states"},
+    "operations.tiers.load_balancers.failover:MovePlan": {"told": "states"},
+    "operations.tiers.load_balancers.failover:perform": {"told": "states"},
+    "operations.tiers.load_balancers.handover:finish": {"told": "states"},
+    "operations.tiers.load_balancers.handover:move": {"told": "states"},
+    "operations.tiers.load_balancers.invariants:Observations": {"told": "states"},
+    "operations.tiers.load_balancers.invariants:Violation": {"mend": "hint", "words": "message"},
+    "operations.tiers.load_balancers.invariants:judge": {"told": "states"},
+    "operations.tiers.load_balancers.readiness:require_ready": {"told": "states"},
+    "operations.tiers.workers.cluster:RealWorkerCluster": {"look": "inspect"},
+    "operations.tiers.workers.cluster:WorkerCluster": {"look": "inspect"},
+    "projects.inspection.database:decide": {"found": "description"},
+    "projects.inspection.overlay:decide": {"found": "description"},
+    "projects.inspection.packages:decide": {"found": "description"},
+    "projects.inspection.services:decide": {"found": "description"},
+    "projects.inspection.text:text_of": {"found": "description"},
+    "projects.inspection.variables:debug": {"found": "description"},
+    "projects.inspection.variables:hosts": {"found": "description"},
+    "projects.inspection.variables:refusals": {"found": "description"},
+    "projects.inspection.variables:required": {"found": "description"},
+    "projects.inspection.variables:secret_key": {"found": "description"},
+    "projects.inspection.variables:services": {"found": "description"},
+    "projects.inspection.variables:site": {"found": "description"},
+    "status.certificates:Certificate": {"well": "is_healthy"},
+    "status.hosts:Releases": {"well": "is_healthy"},
+    "status.judge:Finding": {"mend": "hint"},
+    "status.judge:Judge.outage": {"mend": "hint"},
+    "status.judge:Judge.patronictl": {"words": "arguments"},
+    "status.judge:Judge.silent": {"mend": "hint"},
+    "status.judge:Judge.wrong": {"mend": "hint"},
+    "status.pools:Server": {"well": "is_healthy"},
+    "status.queue_screen:View": {"told_by": "reported_by"},
+    "status.tiers.brokers.members:Broker": {"well": "is_healthy"},
+    "status.tiers.brokers.queues:Queue": {"well": "is_healthy"},
+    "status.tiers.caches:Cache": {"well": "is_healthy"},
+    "status.tiers.databases.backups:Backups": {"proven": "verified"},
+    "status.tiers.databases.members:MemberRow": {"well": "is_healthy"},
+    "status.tiers.load_balancers.tier:cloud_of": {"found": "data"},
+    "status.tiers.workers.background:Process": {"well": "is_healthy"},
+    "status.tiers.workers.background:Timer": {"well": "is_healthy"},
+    "status.tiers.workers.consumers:Worker": {"well": "is_healthy"},
+    "status.volume_backups:VolumeBackups": {"proven": "verified"},
+    "terminal.drawing:safe": {"words": "content"},
+    "terminal.drawing:text": {"words": "content"},
+    "terminal.screen:has_operand": {"words": "argv"},
 }
 
 
@@ -224,6 +648,14 @@ def moved(name: str) -> str | None:
     return None
 
 
+# `from OLD_PACKAGE import module` looks for the module under the package's current name.
+MODULES |= {
+    f"{package.removeprefix('bulkhead.')}.{old.rpartition('.')[2]}": new
+    for old, new in MODULES.items()
+    if (package := moved(f"bulkhead.{old}".rpartition(".")[0]))
+}
+
+
 def _current(path: str) -> tuple[str, str]:
     """The current module and the name of an entry in `NAMES`."""
     module, _, name = f"bulkhead.{path}".rpartition(".")
@@ -231,7 +663,23 @@ def _current(path: str) -> tuple[str, str]:
 
 
 ALIASES = {_current(old): _current(new) for old, new in NAMES.items()}
-_MODULES_WITH_ALIASES = {module for module, _ in ALIASES}
+_SPLITS = [
+    (_current(f"{module}.")[0], _current(f"{part}.")[0]) for module, parts in PARTS.items() for part in parts
+]
+_MODULES_WITH_ALIASES = {module for module, _ in (*ALIASES, *_SPLITS)}
+_MODULES_WITH_ALIASES |= {f"bulkhead.{path.partition(':')[0]}" for path in MEMBERS}
+
+
+def _find(module: str, name: str) -> tuple[str, str] | None:
+    """The current module and name of an object that `module` no longer has."""
+    homes = [module]
+    for home in homes:  # which grows by the parts of each
+        if (home, name) in ALIASES:
+            return ALIASES[home, name]
+        if name in vars(importlib.import_module(home)):
+            return home, name
+        homes += [part for whole, part in _SPLITS if whole == home and part not in homes]
+    return None
 
 
 class Finder(MetaPathFinder):
@@ -254,14 +702,22 @@ class AliasLoader(SourceFileLoader):
 
     def exec_module(self, module: ModuleType) -> None:
         def resolve(name: str) -> object:
-            if (self.name, name) not in ALIASES:
+            # `from package import module` asks for the attribute before it imports the module.
+            is_submodule = PathFinder.find_spec(name, vars(module).get("__path__", []))
+            if name.startswith("_") or is_submodule or not (current := _find(self.name, name)):
                 raise AttributeError(f"module {self.name!r} has no attribute {name!r}")
-            home, new = ALIASES[self.name, name]
+            home, new = current
             warnings.warn(f"{self.name}.{name} is now {home}.{new}", DeprecationWarning, stacklevel=2)
             return getattr(importlib.import_module(home), new)
 
         vars(module)["__getattr__"] = resolve
         super().exec_module(module)
+        for path, new_names in MEMBERS.items():
+            home, _, qualified_name = path.partition(":")
+            if f"bulkhead.{home}" == self.name:
+                *classes, name = qualified_name.split(".")
+                owner = functools.reduce(getattr, classes, module)
+                setattr(owner, name, renamed(**new_names)(vars(owner)[name]))
 
 
 class Loader(InspectLoader):
@@ -272,12 +728,7 @@ class Loader(InspectLoader):
 
     def exec_module(self, module: ModuleType) -> None:
         warnings.warn(f"{module.__name__} is now {self._new}", DeprecationWarning, stacklevel=2)
-        current = importlib.import_module(self._new)
-        for part in PARTS.get(module.__name__.removeprefix("bulkhead."), ()):
-            for name, value in vars(importlib.import_module(f"bulkhead.{part}")).items():
-                if not name.startswith("_") and not hasattr(current, name):
-                    setattr(current, name, value)
-        sys.modules[module.__name__] = current
+        sys.modules[module.__name__] = importlib.import_module(self._new)
 
     def get_code(self, fullname: str) -> CodeType:
         """For `python -m OLD_NAME`."""

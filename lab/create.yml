@@ -71,7 +71,7 @@
         argv:
           - "{{ ansible_playbook_python }}"
           - -m
-          - bulkhead.secrets
+          - bulkhead.config.secrets
           - --output
           - "{{ lab_state }}/inventory/group_vars/all/secrets.yml"
         chdir: "{{ playbook_dir }}/.."

@@ -21,12 +21,12 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import INSTALLED
 from bulkhead.errors import CancelledError, Error, FailedError
 from bulkhead.node.application.health import ANY_PAGE, host_header
-from bulkhead.operations.base import Operation
-from bulkhead.operations.deploy import outside
-from bulkhead.operations.deploy.request import DeployRequest
-from bulkhead.operations.deploy.run import operate
-from bulkhead.operations.failover import move
-from bulkhead.operations.failover import operation as failover
+from bulkhead.operations.commands import failover
+from bulkhead.operations.commands.deploy.judge import outside
+from bulkhead.operations.commands.deploy.request import DeployRequest
+from bulkhead.operations.commands.deploy.run import operate
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.load_balancers import move
 from bulkhead.terminal.screen import clock
 
 TIMEOUT_SECONDS = 60

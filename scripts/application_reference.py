@@ -14,7 +14,7 @@ from markdown.extensions.toc import slugify
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bulkhead.config.application import Application
-from bulkhead.config.environment import Environment, LoadBalancer, Node
+from bulkhead.config.environment import Environment, HostVariables, LoadBalancer
 from bulkhead.config.places import FILES
 
 DOCUMENT = FILES / "docs/fields.md"
@@ -47,7 +47,7 @@ TITLES = {
     "ReleaseBucket": "`release_s3`",
     "BackupBucket": "`backup_s3`",
     "UploadsBucket": "`uploads_s3`",
-    "Node": "Variables of a host (hosts.yml)",
+    "HostVariables": "Variables of a host (hosts.yml)",
     "LoadBalancer": "Variables of a load balancer",
     "NodeNetwork": "A network of a load balancer",
 }
@@ -55,7 +55,7 @@ TITLES = {
 
 def tables() -> str:
     parts: dict[str, dict[str, Any]] = {}
-    for model in (Application, Environment, Node, LoadBalancer):
+    for model in (Application, Environment, HostVariables, LoadBalancer):
         schema = model.model_json_schema()
         parts |= schema.pop("$defs", {})
         parts[model.__name__] = schema

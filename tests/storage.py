@@ -11,7 +11,7 @@ import testinfra
 from testinfra.host import Host
 
 from bulkhead.config.places import FILES
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 from tests.scenario import wait_until
 from tests.trees import Words
 

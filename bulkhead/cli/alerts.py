@@ -5,6 +5,7 @@ from __future__ import annotations
 from invoke.collection import Collection
 from invoke.context import Context
 
+from bulkhead.cli.session import connected
 from bulkhead.errors import SettingsError
 from bulkhead.terminal.screen import operation
 
@@ -12,11 +13,10 @@ from bulkhead.terminal.screen import operation
 @operation()
 def test(_context: Context) -> None:
     """Send a test notification, and show which receivers accept it."""
-    from bulkhead.cluster.connections import cluster
     from bulkhead.cluster.monitors import monitors_of
-    from bulkhead.operations.alerts.delivery import send_test
+    from bulkhead.operations.commands.alerts.delivery import send_test
 
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         send_test(inventory, monitors_of(inventory, connections))
 
 
@@ -38,9 +38,8 @@ def silence(
 
     A host or group mutes only warnings. To mute a critical alert, give its code.
     """
-    from bulkhead.cluster.connections import cluster
     from bulkhead.cluster.monitors import monitors_of
-    from bulkhead.operations.alerts import silence as silences
+    from bulkhead.operations.commands.alerts import silence as silences
 
     is_new = (target, for_, reason) != (None, None, None)
     targets = [name.strip() for name in (target or "").split(",") if name.strip()]
@@ -49,7 +48,7 @@ def silence(
     if is_new and not targets:
         raise SettingsError("A silence needs a host, a group or a code.", hint=silences.EXAMPLE)
     details = (silences.parse_duration(for_), silences.parse_reason(reason)) if is_new else None
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         monitors = monitors_of(inventory, connections)
         if details:
             silences.create(monitors, silences.matchers_for(inventory, monitors[0].host, targets), *details)

@@ -15,18 +15,17 @@ from bulkhead.terminal.screen import operation
 )
 def inspect(_context: Context, where: str, ref: str | None = None, directory: str | None = None) -> None:
     """Generate an application description from a Django project."""
-    from bulkhead.operations.inspection.run import operate
+    from bulkhead.projects.inspection.run import operate
 
     operate(where, ref=ref, directory=directory)
 
 
 @operation(
-    command="The program and its arguments.",
-    host="Host to run it on. Default: the first reachable one.",
+    command="The program and its arguments.", host="Host to run it on. Default: the first reachable one."
 )
 def run(_context: Context, command: str, host: str | None = None) -> int:
     """Run a command on a host, with the application's settings."""
-    from bulkhead.operations.command import operate
+    from bulkhead.operations.commands.app_run import operate
 
     return operate(command, host)
 

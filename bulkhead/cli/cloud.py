@@ -5,32 +5,26 @@ from __future__ import annotations
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.terminal.screen import DRY_RUN, WITHOUT_LOCK, YES, operation
+from bulkhead.terminal.screen import operation
 
 
 @operation()
 def plan(_context: Context) -> None:
     """Show how the cloud differs from the environment's description."""
-    from bulkhead.operations.cloud.run import plan as operate
+    from bulkhead.operations.commands.cloud.run import plan as operate
 
     operate()
 
 
-@operation(remove="Also remove hosts that are no longer described.", yes=YES, dry_run=DRY_RUN)
+@operation(remove="Also remove hosts that are no longer described.")
 def apply(_context: Context, remove: bool = False, yes: bool = False, dry_run: bool = False) -> None:
     """Create or update the hosts and network, and write hosts.yml."""
-    from bulkhead.operations.cloud.run import apply as operate
+    from bulkhead.operations.commands.cloud.run import apply as operate
 
     operate(remove=remove, yes=yes, dry_run=dry_run)
 
 
-@operation(
-    host="The host to rebuild.",
-    unchecked="Replace it even if the cluster has other problems.",
-    without_lock=WITHOUT_LOCK,
-    yes=YES,
-    dry_run=DRY_RUN,
-)
+@operation(host="The host to rebuild.", unchecked="Replace it even if the cluster has other problems.")
 def replace(
     _context: Context,
     host: str,
@@ -40,15 +34,15 @@ def replace(
     dry_run: bool = False,
 ) -> None:
     """Rebuild a host, keeping its address and data disk."""
-    from bulkhead.operations.cloud.run import replace as operate
+    from bulkhead.operations.commands.cloud.run import replace as operate
 
     operate(host, unchecked=unchecked, without_lock=without_lock, yes=yes, dry_run=dry_run)
 
 
-@operation(yes=YES, dry_run=DRY_RUN)
+@operation()
 def destroy(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
     """Remove everything that cloud.apply created, except data disks."""
-    from bulkhead.operations.cloud.run import destroy as operate
+    from bulkhead.operations.commands.cloud.run import destroy as operate
 
     operate(yes=yes, dry_run=dry_run)
 
@@ -56,7 +50,7 @@ def destroy(_context: Context, yes: bool = False, dry_run: bool = False) -> None
 @operation()
 def policies(_context: Context) -> None:
     """Print the IAM policies for operators and hosts, as JSON."""
-    from bulkhead.operations.cloud.run import policies as operate
+    from bulkhead.operations.commands.cloud.run import policies as operate
 
     operate()
 

@@ -6,7 +6,8 @@ from invoke.collection import Collection
 from invoke.context import Context
 
 from bulkhead.cli.restores import drill, promote, restore
-from bulkhead.terminal.screen import DRY_RUN, YES, operation
+from bulkhead.cli.session import connected, session
+from bulkhead.terminal.screen import operation
 
 
 def _import(
@@ -22,14 +23,12 @@ def _import(
     dry_run: bool = False,
 ) -> None:
     """Import an existing PostgreSQL database into the cluster."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.database_import.run import ImportRequest, operate
+    from bulkhead.operations.commands.database_import.run import ImportRequest, operate
 
     steps = {"rehearse": rehearse, "switch": switch, "back": back, "finish": finish}
     request = ImportRequest.of(url, steps, passfile=passfile, one_way=one_way)
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, request.name, yes, dry_run), connections, request)
+    with session(request.name, yes, dry_run) as run:
+        operate(*run, request)
 
 
 _import.__name__ = "import"  # a Python keyword
@@ -42,33 +41,22 @@ import_database = operation(
     switch="Cut over to the cluster.",
     back="Switch back to the source, keeping all changes.",
     finish="Remove the replication setup on both sides.",
-    yes=YES,
-    dry_run=DRY_RUN,
 )(_import)
 
 
-@operation(
-    optional_operand="host",
-    host="The standby that takes over. Default: the most up-to-date one.",
-    yes=YES,
-    dry_run=DRY_RUN,
-)
+@operation(optional_operand="host", host="The standby that takes over. Default: the most up-to-date one.")
 def switchover(_context: Context, host: str | None = None, yes: bool = False, dry_run: bool = False) -> None:
     """Switch the primary to a standby, without losing a commit."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.databases.switchover import operate
+    from bulkhead.operations.commands.databases.switchover import operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, "db.switchover", yes, dry_run), connections, host)
+    with session("db.switchover", yes, dry_run) as run:
+        operate(*run, host)
 
 
 @operation(
     optional_operand="host",
     host="Only this database host.",
     no_reboot="Restart PostgreSQL and etcd instead of rebooting.",
-    yes=YES,
-    dry_run=DRY_RUN,
 )
 def patch(
     _context: Context,
@@ -78,41 +66,33 @@ def patch(
     dry_run: bool = False,
 ) -> None:
     """Upgrade and reboot every database host, the primary last."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.maintenance.databases import operate
+    from bulkhead.operations.commands.maintenance.databases import operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, "db.patch", yes, dry_run), connections, host, reboots=not no_reboot)
+    with session("db.patch", yes, dry_run) as run:
+        operate(*run, host, reboots=not no_reboot)
 
 
-@operation(host="The standby to re-clone.", yes=YES, dry_run=DRY_RUN)
+@operation(host="The standby to re-clone.")
 def reinit(_context: Context, host: str, yes: bool = False, dry_run: bool = False) -> None:
     """Delete a standby's data, and re-clone it from the primary."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.databases.reinit import operate
+    from bulkhead.operations.commands.databases.reinit import operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, "db.reinit", yes, dry_run), connections, host)
+    with session("db.reinit", yes, dry_run) as run:
+        operate(*run, host)
 
 
-@operation(full="Take a full backup. Default: only changes since the last backup.", yes=YES, dry_run=DRY_RUN)
+@operation(full="Take a full backup. Default: only changes since the last backup.")
 def backup(_context: Context, full: bool = False, yes: bool = False, dry_run: bool = False) -> None:
     """Take an online backup of the databases now."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.databases.backup import operate
+    from bulkhead.operations.commands.databases.backup import operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, "db.backup", yes, dry_run), connections, is_full=full)
+    with session("db.backup", yes, dry_run) as run:
+        operate(*run, is_full=full)
 
 
 @operation(
     from_="The environment whose backups are copied. They are only read.",
     to="The point in time: 14:05, '2026-12-22 14:05:30 UTC', '10 min ago'. Default: now.",
-    yes=YES,
-    dry_run=DRY_RUN,
 )
 def copy(
     _context: Context,
@@ -122,10 +102,9 @@ def copy(
     dry_run: bool = False,
 ) -> None:
     """Replace this environment's database with a copy of another's."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.restore.fill import operate
+    from bulkhead.operations.commands.restore.fill import operate
 
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         operate(inventory, connections, from_, to=to, yes=yes, dry_run=dry_run)
 
 

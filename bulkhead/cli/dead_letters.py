@@ -7,7 +7,8 @@ from typing import Any
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.terminal.screen import DRY_RUN, YES, operation
+from bulkhead.cli.session import connected, session
+from bulkhead.terminal.screen import operation
 
 SELECTION = {
     "id": "Only these IDs or ID prefixes, comma-separated.",
@@ -17,7 +18,7 @@ SELECTION = {
 }
 
 
-@operation(json="Print JSON.", **SELECTION)
+@operation(**SELECTION)
 def show(
     _context: Context,
     id: str | None = None,
@@ -27,11 +28,10 @@ def show(
     json: bool = False,
 ) -> None:
     """List failed messages, with their task and cause."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations import dead_letters
+    from bulkhead.operations.commands import dead_letters
 
     selection = dead_letters.Selection.of(id, task, queue, limit)
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         dead_letters.show(inventory, connections, selection, as_json=json)
 
 
@@ -46,17 +46,14 @@ def _change(action: str, summary: str) -> Any:
         yes: bool = False,
         dry_run: bool = False,
     ) -> None:
-        from bulkhead.cluster.connections import cluster
-        from bulkhead.operations import dead_letters
-        from bulkhead.operations.base import Operation
+        from bulkhead.operations.commands import dead_letters
 
         selection = dead_letters.Selection.of(id, task, queue, limit).require_scope(all)
-        with cluster() as (inventory, connections):
-            run = Operation(inventory, f"dead-letters.{action}", yes, dry_run)
-            dead_letters.change(run, connections, action, selection)
+        with session(f"dead-letters.{action}", yes, dry_run) as run:
+            dead_letters.change(*run, action, selection)
 
     change.__name__, change.__doc__ = action, summary
-    return operation(all="Select all dead letters.", yes=YES, dry_run=DRY_RUN, **SELECTION)(change)
+    return operation(all="Select all dead letters.", **SELECTION)(change)
 
 
 collection = Collection(

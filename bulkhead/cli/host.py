@@ -5,30 +5,29 @@ from __future__ import annotations
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.terminal.screen import DRY_RUN, YES, operation
+from bulkhead.cli.session import session
+from bulkhead.terminal.screen import operation
 
 HOST = "A host, or several: db4,db5."
 TIER = "Remove it from this group only, or several: databases,caches. Its other tiers keep running."
 
 
 def _operate(command: str, operand: str, *, yes: bool, dry_run: bool, tier: str | None = None) -> None:
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.hosts import run
+    from bulkhead.operations.commands.hosts import run
 
     names, tiers = run.names_of(operand), run.tiers_in(tier)
-    with cluster() as (inventory, connections):
-        name = f"{command} {','.join(names)}" + (f" --tier {','.join(tiers)}" if tiers else "")
-        run.operate(Operation(inventory, name, yes, dry_run, kind=command), connections, names, tiers)
+    name = f"{command} {','.join(names)}" + (f" --tier {','.join(tiers)}" if tiers else "")
+    with session(name, yes, dry_run, kind=command) as arguments:
+        run.operate(*arguments, names, tiers)
 
 
-@operation(host=HOST, yes=YES, dry_run=DRY_RUN)
+@operation(host=HOST)
 def add(_context: Context, host: str, yes: bool = False, dry_run: bool = False) -> None:
     """Put a host into service after adding it to the inventory."""
     _operate("host.add", host, yes=yes, dry_run=dry_run)
 
 
-@operation(host=HOST, yes=YES, dry_run=DRY_RUN)
+@operation(host=HOST)
 def replace(_context: Context, host: str, yes: bool = False, dry_run: bool = False) -> None:
     """Replace a host with a freshly installed one of the same name.
 
@@ -37,7 +36,7 @@ def replace(_context: Context, host: str, yes: bool = False, dry_run: bool = Fal
     _operate("host.replace", host, yes=yes, dry_run=dry_run)
 
 
-@operation(host=HOST, yes=YES, dry_run=DRY_RUN, tier=TIER)
+@operation(host=HOST, tier=TIER)
 def remove(
     _context: Context, host: str, yes: bool = False, dry_run: bool = False, tier: str | None = None
 ) -> None:

@@ -8,7 +8,8 @@ from typing import Any
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.terminal.screen import DRY_RUN, WITHOUT_LOCK, YES, operation
+from bulkhead.cli.session import connected, session
+from bulkhead.terminal.screen import operation
 
 DEADLINE = "Seconds to wait for open connections. Default: 600, or 30 for internal VIPs."
 PUBLIC_DEADLINE = "Seconds to wait for its open connections. Default: 600."
@@ -20,9 +21,6 @@ HOST = "Only this load balancer."
     optional_operand="what",
     what="A load balancer, to move all its VIPs; or one VIP, by name or address.",
     drain_deadline=DEADLINE,
-    without_lock=WITHOUT_LOCK,
-    yes=YES,
-    dry_run=DRY_RUN,
 )
 def failover(
     _context: Context,
@@ -36,19 +34,20 @@ def failover(
 
     Connections that are still open at the deadline are closed. Pooled connections to an internal VIP are
     closed as soon as no long transaction is running, and their clients reconnect."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.failover.move import away
-    from bulkhead.operations.failover.operation import operate
+    from bulkhead.operations.commands.failover import operate
+    from bulkhead.operations.tiers.load_balancers.move import away
 
-    with cluster() as (inventory, connections):
+    with session("lb.failover", yes, dry_run) as run:
         operate(
-            Operation(inventory, "lb.failover", yes, dry_run), connections, partial(away, what), what=what,
-            drain_deadline=drain_deadline, without_lock=without_lock,
-        )  # fmt: skip
+            *run,
+            partial(away, what),
+            what=what,
+            drain_deadline=drain_deadline,
+            without_lock=without_lock,
+        )
 
 
-@operation(drain_deadline=DEADLINE, without_lock=WITHOUT_LOCK, yes=YES, dry_run=DRY_RUN)
+@operation(drain_deadline=DEADLINE)
 def failback(
     _context: Context,
     drain_deadline: str | None = None,
@@ -57,41 +56,37 @@ def failback(
     dry_run: bool = False,
 ) -> None:
     """Return each virtual IP to its owner in the inventory."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.failover.move import home
-    from bulkhead.operations.failover.operation import operate
+    from bulkhead.operations.commands.failover import operate
+    from bulkhead.operations.tiers.load_balancers.move import home
 
-    with cluster() as (inventory, connections):
+    with session("lb.failback", yes, dry_run) as run:
         operate(
-            Operation(inventory, "lb.failback", yes, dry_run), connections, home,
-            drain_deadline=drain_deadline, without_lock=without_lock,
-        )  # fmt: skip
+            *run,
+            home,
+            drain_deadline=drain_deadline,
+            without_lock=without_lock,
+        )
 
 
 @operation()
 def invariants(_context: Context) -> int:
     """Check the virtual IPs and the load balancers' configuration."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.failover.invariants import run
-    from bulkhead.operations.failover.operation import require_vips
+    from bulkhead.operations.tiers.load_balancers.failover import require_vips
+    from bulkhead.operations.tiers.load_balancers.invariants import run
 
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         require_vips(inventory, "To check the load balancers: bulkhead status")
         return run(inventory, connections)
 
 
 def _drain(command: str, host: str, *, drain_deadline: str | None = None, yes: bool, dry_run: bool) -> None:
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.drain.load_balancer import operate
+    from bulkhead.operations.commands.drain.load_balancer import operate
 
-    with cluster() as (inventory, connections):
-        run = Operation(inventory, f"{command} {host}", yes, dry_run, kind=command)
-        operate(run, connections, host, drain_deadline=drain_deadline)
+    with session(f"{command} {host}", yes, dry_run, kind=command) as run:
+        operate(*run, host, drain_deadline=drain_deadline)
 
 
-@operation(host=NAME, drain_deadline=PUBLIC_DEADLINE, yes=YES, dry_run=DRY_RUN)
+@operation(host=NAME, drain_deadline=PUBLIC_DEADLINE)
 def drain(
     _context: Context, host: str, drain_deadline: str | None = None, yes: bool = False, dry_run: bool = False
 ) -> None:
@@ -99,7 +94,7 @@ def drain(
     _drain("lb.drain", host, drain_deadline=drain_deadline, yes=yes, dry_run=dry_run)
 
 
-@operation(host=NAME, yes=YES, dry_run=DRY_RUN)
+@operation(host=NAME)
 def undrain(_context: Context, host: str, yes: bool = False, dry_run: bool = False) -> None:
     """Restore a drained load balancer's health URL."""
     _drain("lb.undrain", host, yes=yes, dry_run=dry_run)
@@ -115,17 +110,16 @@ def _rolling(name: str, summary: str) -> Any:
         yes: bool = False,
         dry_run: bool = False,
     ) -> None:
-        from bulkhead.cluster.connections import cluster
-        from bulkhead.operations.base import Operation
-        from bulkhead.operations.maintenance.load_balancers import operate
+        from bulkhead.operations.commands.maintenance.load_balancers import operate
 
-        with cluster() as (inventory, connections):
-            run = Operation(inventory, f"lb.{name}", yes, dry_run)
-            operate(run, connections, host, drain_deadline=drain_deadline)
+        with session(f"lb.{name}", yes, dry_run) as run:
+            operate(*run, host, drain_deadline=drain_deadline)
 
     work.__name__, work.__doc__ = name, summary
     decorate = operation(
-        optional_operand="host", host=HOST, drain_deadline=DEADLINE, yes=YES, dry_run=DRY_RUN
+        optional_operand="host",
+        host=HOST,
+        drain_deadline=DEADLINE,
     )
     return decorate(work)
 

@@ -6,6 +6,7 @@ import time
 
 from invoke.context import Context
 
+from bulkhead.cli.session import connected
 from bulkhead.terminal.screen import operation
 
 
@@ -40,12 +41,11 @@ def logs(
     json: bool = False,
 ) -> int:
     """Show the logs of all hosts, merged by time."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.logs.query import Options, hosts_of, query_of
-    from bulkhead.operations.logs.run import run
+    from bulkhead.operations.commands.logs.query import Options, hosts_of, query_of
+    from bulkhead.operations.commands.logs.run import run
 
     options = Options(since, until, lines, grep, errors, request, pool, queue, unit, follow)
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         query = query_of(inventory, options, time.time())
         return run(connections, hosts_of(inventory, target, options), query, as_json=json)
 

@@ -2,36 +2,51 @@
 
 from __future__ import annotations
 
-from importlib import import_module
-from typing import Any
-
 from invoke.context import Context
 
 from bulkhead.cli import lb
-from bulkhead.terminal.screen import DRY_RUN, WITHOUT_LOCK, YES, operation
+from bulkhead.cli.session import connected, session
+from bulkhead.terminal.screen import operation
 
 
-def _read_only(name: str, summary: str, module: str) -> Any:
-    """Builds a read-only command."""
+@operation()
+def status(_context: Context, json: bool = False) -> int:
+    """Show the cluster's health, problems and suggested fixes."""
+    from bulkhead.status import run
 
-    def show(_context: Context, json: bool = False) -> int:
-        return int(import_module(f"bulkhead.{module}").run(as_json=json))
-
-    show.__name__, show.__doc__ = name, summary
-    return operation(json="Print JSON.")(show)
+    return run(as_json=json)
 
 
-status = _read_only("status", "Show the cluster's health, problems and suggested fixes.", "status")
-queues = _read_only("queues", "Show queue depths and stuck queues.", "status.queue_screen")
-ledger = _read_only(
-    "ledger", "List past operations, with their time, operator and result.", "cluster.history"
-)
-volumes = _read_only("volumes", "Show the usage, quota and speed of each volume.", "operations.volume_screen")
-releases = _read_only(
-    "releases",
-    "Show which release each host runs, and past deploys.",
-    "operations.deploy.releases",
-)
+@operation()
+def queues(_context: Context, json: bool = False) -> int:
+    """Show queue depths and stuck queues."""
+    from bulkhead.status.queue_screen import run
+
+    return run(as_json=json)
+
+
+@operation()
+def ledger(_context: Context, json: bool = False) -> int:
+    """List past operations, with their time, operator and result."""
+    from bulkhead.cluster.history import run
+
+    return run(as_json=json)
+
+
+@operation()
+def volumes(_context: Context, json: bool = False) -> int:
+    """Show the usage, quota and speed of each volume."""
+    from bulkhead.operations.commands.storage.volume_screen import run
+
+    return run(as_json=json)
+
+
+@operation()
+def releases(_context: Context, json: bool = False) -> int:
+    """Show which release each host runs, and past deploys."""
+    from bulkhead.operations.commands.deploy.releases import run
+
+    return run(as_json=json)
 
 
 @operation(
@@ -58,8 +73,6 @@ def dashboard(
     bake="Seconds to watch each batch. Default: until there is a verdict.",
     on_failure="rollback: roll all hosts back. hold: stop and keep the current state.",
     json="Print events as JSON, one per line.",
-    yes=YES,
-    dry_run=DRY_RUN,
     no_migrate="Skip the migrations and the post-deploy command.",
 )
 def deploy(
@@ -77,9 +90,8 @@ def deploy(
     no_migrate: bool = False,
 ) -> None:
     """Deploy a release in batches, without downtime."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.deploy.request import DeployRequest
-    from bulkhead.operations.deploy.run import operate
+    from bulkhead.operations.commands.deploy.request import DeployRequest
+    from bulkhead.operations.commands.deploy.run import operate
 
     options = {
         "canary": canary,
@@ -90,7 +102,7 @@ def deploy(
         "no_migrate": no_migrate or None,
     }
     request = DeployRequest("deploy", release, resume, options, yes=yes, dry_run=dry_run, as_json=json)
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         operate(inventory, connections, request)
 
 
@@ -98,8 +110,6 @@ def deploy(
     optional_operand="release",
     release="ID of the release to roll back to. Default: the one before the last deploy.",
     json="Print events as JSON, one per line.",
-    yes=YES,
-    dry_run=DRY_RUN,
 )
 def rollback(
     _context: Context,
@@ -109,12 +119,11 @@ def rollback(
     dry_run: bool = False,
 ) -> None:
     """Roll back to the previous release; migrations are not reverted."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.deploy.request import DeployRequest
-    from bulkhead.operations.deploy.run import operate
+    from bulkhead.operations.commands.deploy.request import DeployRequest
+    from bulkhead.operations.commands.deploy.run import operate
 
     request = DeployRequest("rollback", release, yes=yes, dry_run=dry_run, as_json=json)
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         operate(inventory, connections, request)
 
 
@@ -124,8 +133,6 @@ def rollback(
     reboot="Reboot every host, whether it needs it or not.",
     no_reboot="Do not reboot. Services that run replaced code still restart.",
     drain_deadline=lb.DEADLINE,
-    yes=YES,
-    dry_run=DRY_RUN,
 )
 def patch(
     _context: Context,
@@ -137,24 +144,20 @@ def patch(
     drain_deadline: str | None = None,
 ) -> None:
     """Upgrade every host, one at a time, and reboot those that need it."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.maintenance.patch import Request, operate
+    from bulkhead.operations.commands.maintenance.patch import Request, operate
 
     request = Request.of(target, reboot=reboot, no_reboot=no_reboot, drain_deadline=drain_deadline)
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, "patch", yes, dry_run), connections, request)
+    with session("patch", yes, dry_run) as run:
+        operate(*run, request)
 
 
-@operation(yes=YES, dry_run=DRY_RUN)
+@operation()
 def restart_brokers(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
     """Restart the brokers one at a time; every queue keeps its quorum."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.maintenance.brokers import restart as operate
+    from bulkhead.operations.commands.maintenance.brokers import restart as operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, "brokers.restart", yes, dry_run), connections)
+    with session("brokers.restart", yes, dry_run) as run:
+        operate(*run)
 
 
 @operation(
@@ -163,8 +166,6 @@ def restart_brokers(_context: Context, yes: bool = False, dry_run: bool = False)
     duration="Length of the fault in seconds. Default: 10.",
     live="Confirm a drill in this live environment. Its users will notice the fault.",
     drain_deadline=lb.DEADLINE,
-    yes=YES,
-    dry_run=DRY_RUN,
 )
 def drill(
     _context: Context,
@@ -177,10 +178,9 @@ def drill(
     dry_run: bool = False,
 ) -> int:
     """Inject a load balancer fault under load, and write a report."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.drills.run import DrillRequest, operate
+    from bulkhead.operations.commands.drills.run import DrillRequest, operate
 
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         return operate(
             inventory, connections, DrillRequest(what, rate, duration, live, drain_deadline, yes, dry_run)
         )
@@ -189,9 +189,6 @@ def drill(
 DRAIN = {
     "host": "An application server or a worker host.",
     "pool": "Only this pool of an application server.",
-    "without_lock": WITHOUT_LOCK,
-    "yes": YES,
-    "dry_run": DRY_RUN,
 }
 
 
@@ -206,11 +203,10 @@ def drain(
     dry_run: bool = False,
 ) -> None:
     """Take a host out of service, letting its work finish."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.drain.request import DrainRequest
-    from bulkhead.operations.drain.run import drain as operate
+    from bulkhead.operations.commands.drain.request import DrainRequest
+    from bulkhead.operations.commands.drain.run import drain as operate
 
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         operate(inventory, connections, DrainRequest(host, pool, last, without_lock, yes, dry_run))
 
 
@@ -224,66 +220,44 @@ def undrain(
     dry_run: bool = False,
 ) -> None:
     """Put a drained host back into service."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.drain.request import DrainRequest
-    from bulkhead.operations.drain.run import undrain as operate
+    from bulkhead.operations.commands.drain.request import DrainRequest
+    from bulkhead.operations.commands.drain.run import undrain as operate
 
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         operate(inventory, connections, DrainRequest(host, pool, False, without_lock, yes, dry_run))
 
 
-@operation(yes=YES, dry_run=DRY_RUN)
+@operation()
 def restart_workers(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
     """Restart the workers, one host at a time."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.maintenance.workers import restart as operate
+    from bulkhead.operations.commands.maintenance.workers import restart as operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, "workers.restart", yes, dry_run), connections)
+    with session("workers.restart", yes, dry_run) as run:
+        operate(*run)
 
 
-@operation(
-    name="Repository, as owner/name.",
-    volume="Destination volume.",
-    yes=YES,
-    dry_run=DRY_RUN,
-)
+@operation(name="Repository, as owner/name.", volume="Destination volume.")
 def move(_context: Context, name: str, volume: str, yes: bool = False, dry_run: bool = False) -> None:
     """Move a repository to another volume while it is in use."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.storage.volumes import move as operate
+    from bulkhead.operations.commands.storage.volumes import move as operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, f"repos.move {name} {volume}", yes, dry_run), connections, name, volume)
+    with session(f"repos.move {name} {volume}", yes, dry_run) as run:
+        operate(*run, name, volume)
 
 
-@operation(
-    volume="Volume to empty.",
-    yes=YES,
-    dry_run=DRY_RUN,
-)
+@operation(volume="Volume to empty.")
 def evacuate(_context: Context, volume: str, yes: bool = False, dry_run: bool = False) -> None:
     """Move every repository off a volume; run it again to resume."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.storage.volumes import evacuate as operate
+    from bulkhead.operations.commands.storage.volumes import evacuate as operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, f"volumes.evacuate {volume}", yes, dry_run), connections, volume)
+    with session(f"volumes.evacuate {volume}", yes, dry_run) as run:
+        operate(*run, volume)
 
 
-@operation(
-    volume="Volume whose old copies are deleted.",
-    yes=YES,
-    dry_run=DRY_RUN,
-)
+@operation(volume="Volume whose old copies are deleted.")
 def confirm(_context: Context, volume: str, yes: bool = False, dry_run: bool = False) -> None:
     """Delete the old copies that moves left on a volume."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.storage.volumes import confirm as operate
+    from bulkhead.operations.commands.storage.volumes import confirm as operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, f"volumes.confirm {volume}", yes, dry_run), connections, volume)
+    with session(f"volumes.confirm {volume}", yes, dry_run) as run:
+        operate(*run, volume)

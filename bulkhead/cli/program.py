@@ -30,15 +30,15 @@ Usage: bulkhead [--environment NAME] COMMAND [OPERANDS] [OPTIONS]
 RUN = "app.run"
 
 
-def with_one_operand(words: Sequence[str]) -> list[str]:
+def with_one_operand(arguments: Sequence[str]) -> list[str]:
     """`app.run python manage.py migrate --plan` has one operand: the command, with its own options."""
-    if RUN not in words:
-        return [*words]
-    index = words.index(RUN) + 1
-    while index < len(words) and words[index].startswith("-"):
-        index += 2 if words[index] in ("--host", "--environment") else 1
-    command = words[index:]
-    return [*words[:index], *([shlex.join(command)] if len(command) > 1 else command)]
+    if RUN not in arguments:
+        return [*arguments]
+    index = arguments.index(RUN) + 1
+    while index < len(arguments) and arguments[index].startswith("-"):
+        index += 2 if arguments[index] in ("--host", "--environment") else 1
+    command = arguments[index:]
+    return [*arguments[:index], *([shlex.join(command)] if len(command) > 1 else command)]
 
 
 class Bulkhead(StrictProgram):

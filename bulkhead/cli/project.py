@@ -29,7 +29,7 @@ def new(
     yes: bool = False,
 ) -> None:
     """Create a project: inventory, application description and secrets."""
-    from bulkhead.operations.new.run import Request, operate
+    from bulkhead.projects.new.run import Request, operate
 
     operate(Request(directory, hosts, domain, app, app_directory, network, uploads, yes))
 
@@ -44,7 +44,7 @@ new.short_flags = {"hosts": []}  # -h is help
 )
 def secrets(_context: Context, file: str | None = None, rotate: bool = False, revoke: bool = False) -> int:
     """Generate missing secrets, encrypted with Ansible Vault."""
-    from bulkhead.operations.project import make_secrets
+    from bulkhead.projects.files import make_secrets
 
     return make_secrets(file, rotate=rotate, revoke=revoke)
 
@@ -52,7 +52,7 @@ def secrets(_context: Context, file: str | None = None, rotate: bool = False, re
 @operation()
 def check(_context: Context) -> None:
     """Validate the inventory, without contacting any host."""
-    from bulkhead.operations.converge import check as operate
+    from bulkhead.operations.skeleton.playbooks import check as operate
 
     operate()
 
@@ -74,7 +74,7 @@ def converge(
     full: bool = False,
 ) -> None:
     """Bring hosts to the state that the inventory describes."""
-    from bulkhead.operations.converge import converge as operate
+    from bulkhead.operations.commands.converge.run import converge as operate
 
     operate(tier, limit=limit, dry_run=dry_run, start_empty=start_empty, full=full)
 
@@ -85,7 +85,7 @@ def converge(
 )
 def up(_context: Context, volumes: bool = False, hosts: str | None = None) -> int:
     """Start or repair a cluster on this machine, and deploy to it."""
-    from bulkhead.operations.lab import run
+    from bulkhead.projects.lab import run
 
     return run("up", volumes=volumes, hosts=hosts)
 
@@ -96,6 +96,6 @@ up.short_flags = new.short_flags
 @operation()
 def down(_context: Context) -> int:
     """Remove the lab's hosts, network and files."""
-    from bulkhead.operations.lab import run
+    from bulkhead.projects.lab import run
 
     return run("down")

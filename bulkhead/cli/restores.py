@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from invoke.context import Context
 
-from bulkhead.terminal.screen import DRY_RUN, YES, operation
+from bulkhead.cli.session import connected, session
+from bulkhead.terminal.screen import operation
 
 
 @operation(
@@ -14,8 +15,6 @@ from bulkhead.terminal.screen import DRY_RUN, YES, operation
     resume="Resume an interrupted restore.",
     back="Roll back an unfinished restore.",
     no_backup="Skip the backup of the current data, even if its WAL cannot be archived.",
-    yes=YES,
-    dry_run=DRY_RUN,
 )
 def restore(
     _context: Context,
@@ -29,12 +28,11 @@ def restore(
     dry_run: bool = False,
 ) -> None:
     """Restore the database to a point in time."""
-    from bulkhead.cluster.connections import cluster
     from bulkhead.cluster.history import RESTORE
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.restore import copy, run
+    from bulkhead.operations.commands.restore import copy, run
+    from bulkhead.operations.skeleton.operation import Operation
 
-    with cluster() as (inventory, connections):
+    with connected() as (inventory, connections):
         if into is not None:
             copying = Operation(inventory, f"{RESTORE} --into {into}", yes, dry_run)
             copy.operate(copying, connections, into, to=to, remove=remove)
@@ -44,41 +42,28 @@ def restore(
         run.operate(restoring, connections, run.RestoreRequest(to, resume, back, no_backup))
 
 
-@operation(
-    optional_operand="host",
-    host="The database host to restore on. Default: a standby.",
-    yes=YES,
-    dry_run=DRY_RUN,
-)
+@operation(optional_operand="host", host="The database host to restore on. Default: a standby.")
 def drill(_context: Context, host: str | None = None, yes: bool = False, dry_run: bool = False) -> None:
     """Test that the database backups restore, without downtime."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.restore.drill import operate
+    from bulkhead.operations.commands.restore.drill import operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, "db.drill", yes, dry_run), connections, host)
+    with session("db.drill", yes, dry_run) as run:
+        operate(*run, host)
 
 
-@operation(host="The surviving database host.", yes=YES, dry_run=DRY_RUN)
+@operation(host="The surviving database host.")
 def promote(_context: Context, host: str, yes: bool = False, dry_run: bool = False) -> None:
     """Promote the last database host after the others are lost."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.databases.promote import operate
+    from bulkhead.operations.commands.databases.promote import operate
 
-    with cluster() as (inventory, connections):
-        operate(
-            Operation(inventory, f"db.promote {host}", yes, dry_run, kind="db.promote"), connections, host
-        )
+    with session(f"db.promote {host}", yes, dry_run, kind="db.promote") as run:
+        operate(*run, host)
 
 
 @operation(
     to="The recovery target, as for db.restore. Default: the last archived commit.",
     revision="Commit, tag or branch to deploy. Default: the one that was live at that time.",
     database_only="Only set up and restore the database hosts.",
-    yes=YES,
-    dry_run=DRY_RUN,
 )
 def recover(
     _context: Context,
@@ -89,10 +74,7 @@ def recover(
     database_only: bool = False,
 ) -> None:
     """Restore the database, volumes and application on empty hosts."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.restore.recover import RecoverRequest, operate
+    from bulkhead.operations.commands.recover import RecoverRequest, operate
 
-    with cluster() as (inventory, connections):
-        request = RecoverRequest(to, database_only, revision)
-        operate(Operation(inventory, "recover", yes, dry_run), connections, request)
+    with session("recover", yes, dry_run) as run:
+        operate(*run, RecoverRequest(to, database_only, revision))

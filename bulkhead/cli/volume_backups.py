@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from invoke.context import Context
 
-from bulkhead.terminal.screen import DRY_RUN, YES, operation
+from bulkhead.cli.session import session
+from bulkhead.terminal.screen import operation
 
 
 @operation(
     optional_operand="volume",
     volume="Only the volume with this ID. Default: all.",
-    yes=YES,
-    dry_run=DRY_RUN,
     accept_deletions="Confirm that most of the volume's files were deleted on purpose.",
 )
 def backup(
@@ -22,30 +21,20 @@ def backup(
     accept_deletions: bool = False,
 ) -> None:
     """Take an online backup of the volumes now."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.volume_backups.work import back_up
+    from bulkhead.operations.commands.volume_backups.work import back_up
 
-    with cluster() as (inventory, connections):
-        name = f"volumes.backup {volume} --accept-deletions" if accept_deletions else "volumes.backup"
-        backing_up = Operation(inventory, name, yes, dry_run, kind="volumes.backup")
-        back_up(backing_up, connections, volume, accept_deletions=accept_deletions)
+    name = f"volumes.backup {volume} --accept-deletions" if accept_deletions else "volumes.backup"
+    with session(name, yes, dry_run, kind="volumes.backup") as run:
+        back_up(*run, volume, accept_deletions=accept_deletions)
 
 
-@operation(
-    optional_operand="volume",
-    volume="Only the host of this volume. Default: all.",
-    yes=YES,
-    dry_run=DRY_RUN,
-)
+@operation(optional_operand="volume", volume="Only the host of this volume. Default: all.")
 def drill(_context: Context, volume: str | None = None, yes: bool = False, dry_run: bool = False) -> None:
     """Test that the volume backups restore."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.volume_backups.work import drill as operate
+    from bulkhead.operations.commands.volume_backups.work import drill as operate
 
-    with cluster() as (inventory, connections):
-        operate(Operation(inventory, "volumes.drill", yes, dry_run), connections, volume)
+    with session("volumes.drill", yes, dry_run) as run:
+        operate(*run, volume)
 
 
 @operation(
@@ -54,8 +43,6 @@ def drill(_context: Context, volume: str | None = None, yes: bool = False, dry_r
     path="A directory or file in it, such as repositories/17. Default: the entire volume.",
     to="The point in time: 14:05, '2026-12-22 14:05:30 UTC'. Default: the last good backup.",
     into="Directory on the volume's host. Default: beside the live data, or in place if there is none.",
-    yes=YES,
-    dry_run=DRY_RUN,
 )
 def restore(
     _context: Context,
@@ -67,13 +54,10 @@ def restore(
     dry_run: bool = False,
 ) -> None:
     """Restore a repository or an entire volume from a backup."""
-    from bulkhead.cluster.connections import cluster
-    from bulkhead.operations.base import Operation
-    from bulkhead.operations.volume_backups.restore import RestoreRequest, operate
+    from bulkhead.operations.commands.volume_backups.restore import RestoreRequest, operate
 
     parts = ["volumes.restore", volume, *([path] if path else []), *([f"--to '{to}'"] if to else [])]
     name = " ".join([*parts, *([f"--into {into}"] if into else [])])
     request = RestoreRequest(volume, path or "", to, into or "")
-    with cluster() as (inventory, connections):
-        restoring = Operation(inventory, name, yes, dry_run, kind="volumes.restore")
-        operate(restoring, connections, request)
+    with session(name, yes, dry_run, kind="volumes.restore") as run:
+        operate(*run, request)

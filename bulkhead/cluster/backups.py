@@ -55,28 +55,28 @@ class WalQueue:
 
 
 @dataclass(frozen=True)
-class Node:
+class HostBackups:
     at: float | None  # of the last poll. None: not polled yet
     leads: bool
     waiting: int  # WAL files that the primary has not archived yet
     repositories: tuple[Repository, ...]
-    proven: Drill | None
+    verified: Drill | None
     failed: Drill | None
-    proven_in: Mapping[str, float] | None = None  # by repository. None: an older version does not report it
+    verified_in: Mapping[str, float] | None = None  # by repository. None: an older version does not report it
     wal: WalQueue = field(default_factory=WalQueue)
 
 
-def parse(found: Mapping[str, Any]) -> Node:
-    state, drill = found["state"] or {}, found["drill"] or {}
-    return Node(
+def parse(data: Mapping[str, Any]) -> HostBackups:
+    state, drill = data["state"] or {}, data["drill"] or {}
+    return HostBackups(
         at=state.get("at"),
         leads=bool(state.get("leads")),
         waiting=int(state.get("waiting", 0)),
         repositories=tuple(_repository(*entry) for entry in state.get("repositories", {}).items()),
-        proven=_drill(drill.get("proven")),
+        verified=_drill(drill.get("proven")),
         failed=_drill(drill.get("failed")),
-        proven_in=drill.get("repositories"),
-        wal=WalQueue(**found.get("wal") or {"queued_bytes": state.get("waiting", 0) * SEGMENT_BYTES}),
+        verified_in=drill.get("repositories"),
+        wal=WalQueue(**data.get("wal") or {"queued_bytes": state.get("waiting", 0) * SEGMENT_BYTES}),
     )
 
 

@@ -23,7 +23,7 @@ from typing import IO, Any, TypeVar
 import paramiko
 from fabric import Connection
 
-from bulkhead.cluster.ssh import CONNECT_TIMEOUT_SECONDS, UnknownKeyError, connect, trust, words_of
+from bulkhead.cluster.ssh import CONNECT_TIMEOUT_SECONDS, UnknownKeyError, connect, message_of, trust
 from bulkhead.cluster.ssh_settings import SshSettings, ssh_command, ssh_settings
 from bulkhead.config.inventory import Host, Inventory, load
 from bulkhead.errors import (
@@ -44,7 +44,7 @@ __all__ = [
     "answers_of",
     "cluster",
     "connect",
-    "each",
+    "map_hosts",
     "ssh_command",
     "ssh_settings",
     "trust",
@@ -191,7 +191,7 @@ class Connections:
         finally:
             part.unlink(missing_ok=True)
 
-    def each(
+    def map_hosts(
         self,
         hosts: Iterable[Host],
         function: Callable[[Host], T],
@@ -201,7 +201,7 @@ class Connections:
     ) -> dict[str, T | Error]:
         """Calls the function for all hosts in parallel. Returns the results by host name, in the given order.
         The result of a call that failed or took too long is an Error."""
-        return each(
+        return map_hosts(
             hosts,
             function,
             timeout_seconds=timeout_seconds,
@@ -297,7 +297,7 @@ class Connections:
         except (paramiko.SSHException, OSError, EOFError) as error:
             raise CutOffError(
                 host.name,
-                f"{lost} ({words_of(error)}). The command may still be running.",
+                f"{lost} ({message_of(error)}). The command may still be running.",
                 hint=f"Check the host: `{ssh_command(host)}`.",
             ) from None
         if code == -1:
@@ -313,7 +313,7 @@ def cluster() -> Iterator[tuple[Inventory, Connections]]:
         yield inventory, connections
 
 
-def each(
+def map_hosts(
     hosts: Iterable[Host],
     function: Callable[[Host], T],
     *,
@@ -358,7 +358,7 @@ def each(
 
 
 class _Calls:
-    """The running calls of each(): which of them are stragglers, and which have timed out."""
+    """The running calls of map_hosts(): which of them are stragglers, and which have timed out."""
 
     def __init__(
         self, timeout: float | None, patience: float | None, is_connected: Callable[[str], bool]

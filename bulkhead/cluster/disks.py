@@ -64,8 +64,8 @@ def _volumes(inventory: Inventory) -> list[Mapping[str, Any]]:
     return [volume for volume in inventory.variables.get("volumes") or () if isinstance(volume, Mapping)]
 
 
-def parse(found: Sequence[Mapping[str, Any]]) -> tuple[Disk, ...]:
-    return tuple(_disk(report) for report in found)
+def parse(data: Sequence[Mapping[str, Any]]) -> tuple[Disk, ...]:
+    return tuple(_disk(report) for report in data)
 
 
 def _disk(raw: Mapping[str, Any]) -> Disk:

@@ -17,7 +17,7 @@ READ_SECONDS = 10.0
 
 def read(connections: Connections, hosts: Iterable[Host]) -> Fence:
     """The newest record on those of the hosts that respond."""
-    outputs = connections.each(
+    outputs = connections.map_hosts(
         hosts, lambda host: connections.run(host, READ, timeout_seconds=READ_SECONDS).stdout
     )
     return newest(parse(json.loads(text)) for text in outputs.values() if isinstance(text, str) and text)

@@ -12,9 +12,9 @@ from rich.padding import Padding
 from rich.text import Text
 
 from bulkhead.cluster import ledger, lock
-from bulkhead.cluster.connections import cluster
+from bulkhead.cluster.connections import Connections, cluster
 from bulkhead.cluster.etcd import Etcd, Store
-from bulkhead.config.inventory import Inventory
+from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
 from bulkhead.terminal import screen
@@ -281,3 +281,19 @@ def _detail(record: Operation) -> str:
     if record.result == "interrupted":
         return f"last step: {record.last or 'none'}"
     return "" if record.result in ("done", "running") else record.said
+
+
+def past_operations(inventory: Inventory, connections: Connections) -> list[list[Entry]]:
+    """Returns the ledger's entries by operation, oldest first. They come from etcd, or from the controller's
+    file if the environment has no databases."""
+    if inventory.hosts("databases"):
+        return [list(entries) for entries in ledger.read(Etcd(inventory, connections)).values()]
+    operations: list[list[Entry]] = []
+    for entry in ledger.written_in(store_of(inventory)):
+        if entry["environment"] != inventory.environment_name:
+            continue
+        continues = operations and operations[-1][0]["operation"] == entry["operation"]
+        if entry["event"] == "began" or not continues:
+            operations.append([])
+        operations[-1].append(entry)
+    return operations

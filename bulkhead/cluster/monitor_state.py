@@ -1,4 +1,4 @@
-"""What a monitor reports to `bulkhead status` (node/probes/node.py)."""
+"""What a monitor reports to `bulkhead status` (node/monitors/probe.py)."""
 
 from __future__ import annotations
 

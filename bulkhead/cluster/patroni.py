@@ -15,7 +15,7 @@ PSQL = "cd / && runuser -u postgres -- psql --no-psqlrc -qtA --set=ON_ERROR_STOP
 
 
 @dataclass(frozen=True)
-class Member:
+class PatroniMember:
     name: str
     role: str  # leader, replica, sync_standby, quorum_standby
     state: str  # running, streaming, starting, stopped, start failed ...
@@ -44,17 +44,17 @@ class Member:
 
 @dataclass(frozen=True)
 class PostgresCluster:
-    members: tuple[Member, ...]
+    members: tuple[PatroniMember, ...]
     paused: bool  # an operator has disabled automatic failover
     scheduled_switchover: str | None
 
     @property
-    def leader(self) -> Member | None:
+    def leader(self) -> PatroniMember | None:
         """The running primary. Patroni may still list one that is down."""
         return next((member for member in self.members if member.leads and member.running), None)
 
     @property
-    def replicas(self) -> tuple[Member, ...]:
+    def replicas(self) -> tuple[PatroniMember, ...]:
         return tuple(member for member in self.members if not member.leads)
 
 
@@ -83,7 +83,7 @@ class Watch:
 
 
 @dataclass(frozen=True)
-class Node:
+class PatroniState:
     """One host's report on itself and the cluster. Each host's Patroni has its own view."""
 
     role: str
@@ -102,9 +102,9 @@ def parse(
     cluster: Mapping[str, Any],
     watch: Mapping[str, Any] | None = None,
     watchdog_armed: bool | None = None,
-) -> Node:
+) -> PatroniState:
     """Parses the responses to `GET /patroni` and `GET /cluster`, and the findings of the watch program."""
-    return Node(
+    return PatroniState(
         role=str(member.get("role", "unknown")),
         state=str(member.get("state", "unknown")),
         cluster=parse_cluster(cluster),
@@ -139,10 +139,10 @@ def parse_cluster(data: Mapping[str, Any]) -> PostgresCluster:
     )
 
 
-def _member(entry: Mapping[str, Any]) -> Member:
+def _member(entry: Mapping[str, Any]) -> PatroniMember:
     # "unknown" until a member has reported its position.
     lag, timeline = entry.get("lag"), entry.get("timeline")
-    return Member(
+    return PatroniMember(
         name=str(entry.get("name", "?")),
         role=str(entry.get("role", "unknown")),
         state=str(entry.get("state", "unknown")),

@@ -18,7 +18,7 @@ HISTORIES = ((600, 10), (3600, 60))
 
 
 @dataclass(frozen=True)
-class Member:
+class BrokerMember:
     """A broker, as seen by the broker that was asked."""
 
     name: str  # its host
@@ -91,7 +91,7 @@ class BrokerCluster:
     """One broker's view of the cluster. `queues` is None if it did not report them in time."""
 
     asked: str
-    members: tuple[Member, ...]
+    members: tuple[BrokerMember, ...]
     queues: tuple[Queue, ...] | None
     partial: bool = False  # combined from each broker's own metrics
 
@@ -99,7 +99,7 @@ class BrokerCluster:
     def running(self) -> tuple[str, ...]:
         return tuple(member.name for member in self.members if member.running)
 
-    def member(self, name: str) -> Member | None:
+    def member(self, name: str) -> BrokerMember | None:
         return next((member for member in self.members if member.name == name), None)
 
     def queue(self, name: str) -> Queue | None:
@@ -182,21 +182,21 @@ def parse_metrics(raw: Mapping[str, Any]) -> Metrics:
     )
 
 
-def from_metrics(told: Mapping[str, Metrics]) -> BrokerCluster | None:
+def from_metrics(reports: Mapping[str, Metrics]) -> BrokerCluster | None:
     """The cluster of the brokers that respond. Other brokers are unknown."""
-    if not told:
+    if not reports:
         return None
     members = tuple(
-        Member(name, True, memory_alarm="memory" in metrics.alarms, disk_alarm="disk" in metrics.alarms)
-        for name, metrics in told.items()
+        BrokerMember(name, True, memory_alarm="memory" in metrics.alarms, disk_alarm="disk" in metrics.alarms)
+        for name, metrics in reports.items()
     )
     queues: dict[str, Queue] = {}
-    for queue in (queue for metrics in told.values() for queue in metrics.queues):
+    for queue in (queue for metrics in reports.values() for queue in metrics.queues):
         # A former leader of a queue may still report old numbers.
         known = queues.get(queue.name)
         if known is None or queue.messages > known.messages:
             queues[queue.name] = queue
-    return BrokerCluster(next(iter(told)), members, tuple(queues.values()), partial=True)
+    return BrokerCluster(next(iter(reports)), members, tuple(queues.values()), partial=True)
 
 
 def with_depths(cluster: BrokerCluster, metrics: BrokerCluster | None) -> BrokerCluster:
@@ -220,8 +220,8 @@ def host(name: str) -> str:
     return name.removeprefix(PREFIX)
 
 
-def _member(raw: Mapping[str, Any]) -> Member:
-    return Member(
+def _member(raw: Mapping[str, Any]) -> BrokerMember:
+    return BrokerMember(
         name=host(raw["name"]),
         running=bool(raw["running"]),
         drained=bool(raw.get("being_drained")),

@@ -91,11 +91,11 @@ def _connect(host: Host, timeout_seconds: float) -> Connection:
     except paramiko.AuthenticationException as error:
         raise UnreachableError(
             host.name,
-            f"it rejects the login of {route.user} ({words_of(error)}).",
+            f"it rejects the login of {route.user} ({message_of(error)}).",
             hint=f"Try it: `{ssh_command(host)}`.",
         ) from None
     except (paramiko.SSHException, OSError, EOFError, ValueError) as error:
-        proxy_error = proxy.last_words() if proxy is not None else ""
+        proxy_error = proxy.last_output() if proxy is not None else ""
         if _closed_before_banner(connection, error) and (not proxy_error or reports_drop(proxy_error)):
             connection.client.close()
             raise DroppedError(
@@ -104,7 +104,7 @@ def _connect(host: Host, timeout_seconds: float) -> Connection:
                 f"({proxy_error or 'closed before the SSH banner'}).",
                 hint=f"sshd may be at its limit, MaxStartups. Try it: `{ssh_command(host)}`.",
             ) from None
-        reason = proxy_error or words_of(error)
+        reason = proxy_error or message_of(error)
         failure = UntrustedHostError if "Host key verification failed" in reason else UnreachableError
         raise failure(
             host.name,
@@ -214,7 +214,7 @@ class ProxySocket(socket.socket):
         if self._process.poll() is None:
             self._process.terminate()
 
-    def last_words(self) -> str:
+    def last_output(self) -> str:
         """The cause from the command's error output, without the errors that follow from it."""
         self._errors.seek(0)
         lines = self._errors.read().decode(errors="replace").splitlines()
@@ -324,7 +324,7 @@ def _short(key_type: str) -> str:
     return {"ssh-ed25519": "ed25519", "ssh-rsa": "rsa"}.get(key_type, "ecdsa")
 
 
-def words_of(error: BaseException) -> str:
+def message_of(error: BaseException) -> str:
     """The reason in a few words."""
     if isinstance(error, paramiko.ssh_exception.NoValidConnectionsError):
         error = next(iter(error.errors.values()))

@@ -284,13 +284,13 @@ def _paths(*lists: list[str] | None) -> tuple[Path, ...]:
     to the path before it."""
     names: list[str] = []
     for line in (line for values in lists for line in values or [] if line != "none"):
-        first, *words = line.split(" ")
+        first, *parts = line.split(" ")
         names.append(first)
-        for word in words:
-            if word.startswith(("/", "~")):
-                names.append(word)
+        for part in parts:
+            if part.startswith(("/", "~")):
+                names.append(part)
             else:
-                names[-1] += f" {word}"
+                names[-1] += f" {part}"
     return tuple(project() / Path(name).expanduser() for name in names if name != "/dev/null")
 
 

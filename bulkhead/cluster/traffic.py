@@ -91,7 +91,7 @@ class Traffic:
 
     def _poll(self, limit: int) -> list[list[Request]]:
         due = [host for host in self._hosts if self._retry_at.get(host.name, 0.0) <= time.monotonic()]
-        responses = self._connections.each(
+        responses = self._connections.map_hosts(
             due, lambda host: self._query(host, limit), timeout_seconds=READ_SECONDS
         )
         self.truncated = False

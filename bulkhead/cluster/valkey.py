@@ -8,7 +8,7 @@ from typing import Any
 
 
 @dataclass(frozen=True)
-class Member:
+class CacheMember:
     leads: bool
     follows: str  # address
     in_sync: bool  # it is the primary, or has its data
@@ -18,13 +18,13 @@ class Member:
     replicas: tuple[str, ...] = ()  # addresses of those that are connected to it
 
 
-def parse(found: Mapping[str, Any]) -> Member:
-    return Member(
-        leads=bool(found["leads"]),
-        follows=str(found["follows"]),
-        in_sync=bool(found["in_sync"]),
-        memory_bytes=int(found["memory_bytes"]),
-        memory_limit_bytes=int(found["memory_limit_bytes"]),
-        primary=found["primary"],
-        replicas=tuple(found.get("replicas", ())),
+def parse(data: Mapping[str, Any]) -> CacheMember:
+    return CacheMember(
+        leads=bool(data["leads"]),
+        follows=str(data["follows"]),
+        in_sync=bool(data["in_sync"]),
+        memory_bytes=int(data["memory_bytes"]),
+        memory_limit_bytes=int(data["memory_limit_bytes"]),
+        primary=data["primary"],
+        replicas=tuple(data.get("replicas", ())),
     )

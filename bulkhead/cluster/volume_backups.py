@@ -48,16 +48,16 @@ class Volume:
     stores: tuple[Store, ...]
     running: str  # name of the store
     percent: int
-    proven: Drill | None
+    verified: Drill | None
     failed: Drill | None
 
 
-def parse(found: Mapping[str, Mapping[str, Any]]) -> Mapping[str, Volume]:
-    return {id: volume_of(id, report) for id, report in found.items()}
+def parse(data: Mapping[str, Mapping[str, Any]]) -> Mapping[str, Volume]:
+    return {id: volume_of(id, report) for id, report in data.items()}
 
 
-def volume_of(id: str, found: Mapping[str, Any]) -> Volume:
-    running = found.get("running") or {}
+def volume_of(id: str, data: Mapping[str, Any]) -> Volume:
+    running = data.get("running") or {}
     return Volume(
         id=id,
         stores=tuple(
@@ -69,12 +69,12 @@ def volume_of(id: str, found: Mapping[str, Any]) -> Volume:
                 store.get("error", ""),
                 store.get("suspect", ""),
             )
-            for name, store in found.get("stores", {}).items()
+            for name, store in data.get("stores", {}).items()
         ),
         running=running.get("store", ""),
         percent=running.get("percent", 0),
-        proven=_drill(found.get("proven")),
-        failed=_drill(found.get("failed")),
+        verified=_drill(data.get("proven")),
+        failed=_drill(data.get("failed")),
     )
 
 

@@ -10,12 +10,10 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from bulkhead.errors import FATAL, Error
-from bulkhead.renamed import renamed
 
 Seen = TypeVar("Seen")
 
 
-@renamed(look="poll", good="is_done")
 def poll_until(
     poll: Callable[[], Seen],
     is_done: Callable[[Seen], object] = bool,

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, Field, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config.schema import Model, Whole, form
+from bulkhead.config.schema import Model, NonNegative, form
 from bulkhead.config.tiers import TIERS
 
 GROUPS = tuple(group for group, tier in TIERS.items() if tier.prefix)  # in the order of their addresses
@@ -65,7 +65,7 @@ class HostGroup(Model):
     disk_gigabytes: Annotated[int, Field(strict=True, ge=8)] = Field(
         20, description="Size of the root disk, which is deleted with the instance."
     )
-    data_gigabytes: Whole = Field(
+    data_gigabytes: NonNegative = Field(
         0, description="Size of the data disk, which outlives the instance. Databases and brokers need one."
     )
 

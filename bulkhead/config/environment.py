@@ -10,7 +10,7 @@ from pydantic_core import PydanticCustomError
 from bulkhead.config.application import HeaderName, HostName
 from bulkhead.config.backups import BackupBucket, UploadsBucket
 from bulkhead.config.cloud import Cloud, ReleaseBucket
-from bulkhead.config.schema import Model, Name, Positive, Text, Whole, form
+from bulkhead.config.schema import Model, Name, NonNegative, Positive, Text, form
 
 
 def _parsed_by(parse: Callable[[str], Any], meaning: str) -> AfterValidator:
@@ -148,7 +148,7 @@ class Environment(Lenient):
         description="Your script that asks the provider to move a public VIP to its owner.",
         examples=["hooks/floating-ip"],
     )
-    lb_drain_notice_seconds: Whole = Field(
+    lb_drain_notice_seconds: NonNegative = Field(
         60,
         description="Without VIPs: time that DNS or your provider's load balancer needs to stop "
         "using a host whose health URL fails.",
@@ -182,8 +182,10 @@ class Environment(Lenient):
     deploy_at_once: Percent = Field(
         "25%", description="Share of the application servers that a deploy drains at a time, at least one."
     )
-    deploy_max_failed: Whole = Field(0, description="Hosts that may fail during a deploy before it stops.")
-    deploy_bake_seconds: Whole | None = Field(
+    deploy_max_failed: NonNegative = Field(
+        0, description="Hosts that may fail during a deploy before it stops."
+    )
+    deploy_bake_seconds: NonNegative | None = Field(
         None,
         description="Time that a deploy watches the switched servers after each batch. Default: until there "
         "is a verdict, at most 30 s.",
@@ -206,13 +208,13 @@ class Environment(Lenient):
     drill_gap_ms: Positive = Field(
         500, description="Drills: downtime for new connections after a load balancer fails."
     )
-    drill_overlap_ms: Whole = Field(
+    drill_overlap_ms: NonNegative = Field(
         2000, description="Drills: longest split-brain, in which two load balancers hold one address."
     )
-    drill_failed: Whole = Field(
+    drill_failed: NonNegative = Field(
         0, description="Drills: requests that may fail in a planned move or a network partition."
     )
-    drill_broken: Whole = Field(
+    drill_broken: NonNegative = Field(
         0,
         description="Drills: connections that may break on addresses of healthy load balancers.",
     )
@@ -221,7 +223,7 @@ class Environment(Lenient):
     )
 
 
-class Node(Lenient):
+class HostVariables(Lenient):
     """Variables that every host has."""
 
     ansible_host: SshAddress = Field(description="SSH address of the host.")

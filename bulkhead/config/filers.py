@@ -76,11 +76,11 @@ def mounts_of(volumes: Iterable[Mapping[str, Any]], addresses: Mapping[str, str]
 
 
 def mounted_otherwise(
-    found: Iterable[Mapping[str, Any]], mounts: Iterable[Mapping[str, Any]], options: Iterable[str]
+    mounted: Iterable[Mapping[str, Any]], mounts: Iterable[Mapping[str, Any]], options: Iterable[str]
 ) -> list[str]:
-    """Differences between live mounts and the description, as sentences. `found` is findmnt's list; every
+    """Differences between live mounts and the description, as sentences. `mounted` is from findmnt; every
     mount must have `options`."""
-    live = {mount["target"]: mount for mount in found}
+    live = {mount["target"]: mount for mount in mounted}
     required = set(options)
     differences = []
     for mount in mounts:

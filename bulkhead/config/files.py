@@ -7,7 +7,7 @@ from pydantic import BeforeValidator, Field, model_validator
 from pydantic_core import PydanticCustomError
 
 from bulkhead.config.filers import path_of
-from bulkhead.config.schema import Model, Name, Whole, form
+from bulkhead.config.schema import Model, Name, NonNegative, form
 
 
 def _with_slashes(url: Any) -> Any:
@@ -80,7 +80,7 @@ class Media(Model):
         description="`true`: HTML, SVG and scripts among the files may run in the site's origin. Use it only "
         "if you trust everyone who uploads.",
     )
-    max_age_seconds: Whole = Field(
+    max_age_seconds: NonNegative = Field(
         0, description="Time for which browsers and CDNs may cache published files without revalidating."
     )
     internal_url: FilesUrl = Field(

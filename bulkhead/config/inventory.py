@@ -21,7 +21,7 @@ from bulkhead.config.ansible_values import first_template, in_clear, is_secret, 
 from bulkhead.config.defaults import completed
 from bulkhead.config.kept_inventory import kept
 from bulkhead.config.places import FILES, INSTALLED, ansible_environment, ansible_inventory, project
-from bulkhead.config.sizes import Node, nodes_of
+from bulkhead.config.sizes import HostCapacity, nodes_of
 from bulkhead.errors import SettingsError
 
 if TYPE_CHECKING:
@@ -138,7 +138,7 @@ class Inventory:
             raise self._invalid("application", problems)
         return application
 
-    def nodes(self) -> frozenset[Node]:
+    def nodes(self) -> frozenset[HostCapacity]:
         """The kinds of hosts that run the application."""
         running = (*self.hosts("app_servers"), *self.hosts("workers"))
         memory = {host.name: host.literal("node_memory_megabytes") for host in running}

@@ -6,7 +6,7 @@ from pydantic import Field, model_validator
 from pydantic_core import PydanticCustomError
 
 from bulkhead.config.forms import Command, HeaderName, HeaderValue, HostName, UrlPath
-from bulkhead.config.schema import Model, Port, Positive, Whole
+from bulkhead.config.schema import Model, NonNegative, Port, Positive
 
 
 class Header(Model):
@@ -53,7 +53,7 @@ class _Pool(Model):
     queue_timeout_seconds: Positive = Field(
         10, description="A request waits this long for a free server, then the client gets 503."
     )
-    min_healthy: Whole = Field(
+    min_healthy: NonNegative = Field(
         1, description="Operations refuse to leave fewer servers than this in service."
     )
 

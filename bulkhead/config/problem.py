@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from bulkhead.config.ansible_values import is_secret
-from bulkhead.renamed import renamed
 
 # Returns the file and line of a value ("inventories/lab/hosts.yml:12"), or None if unknown.
 Origin = Callable[[Any], str | None]
@@ -17,7 +16,6 @@ def origin_unknown(_: Any) -> str | None:
     return None
 
 
-@renamed(mend="hint")
 @dataclass(frozen=True, order=True)
 class Problem:
     where: str  # path of the value, with its file and line

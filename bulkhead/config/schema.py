@@ -28,7 +28,7 @@ def form(pattern: str, meaning: str, longest: int = 255) -> AfterValidator:
 
 
 # Strict: a number in quotes or a boolean is an error.
-Whole = Annotated[int, Field(strict=True, ge=0)]
+NonNegative = Annotated[int, Field(strict=True, ge=0)]
 Positive = Annotated[int, Field(strict=True, ge=1)]
 Port = Annotated[int, Field(strict=True, ge=1, le=65535)]
 

@@ -1,9 +1,9 @@
 """The secrets of an environment, and how to generate them.
 
-    python -m bulkhead.secrets --output FILE            generates the secrets that FILE lacks
-    python -m bulkhead.secrets --output FILE --vault    the same, with FILE encrypted by ansible-vault
-    python -m bulkhead.secrets --output FILE --rotate   also replaces the passwords of all services
-    python -m bulkhead.secrets --output FILE --revoke   removes the previous passwords of monitoring
+    python -m bulkhead.config.secrets --output FILE            generates the secrets that FILE lacks
+    python -m bulkhead.config.secrets --output FILE --vault    the same, with FILE encrypted by ansible-vault
+    python -m bulkhead.config.secrets --output FILE --rotate   also replaces the passwords of all services
+    python -m bulkhead.config.secrets --output FILE --revoke   removes the previous passwords of monitoring
 
 ANSIBLE_INVENTORY selects the environment. With --vault, Ansible's configuration provides the password
 (ANSIBLE_VAULT_PASSWORD_FILE, vault_password_file), and clear text never reaches the disk. No secret is
@@ -232,7 +232,7 @@ def _names(values: Mapping[str, Any]) -> set[str]:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(
-        prog="python -m bulkhead.secrets", description="Generates missing secrets."
+        prog="python -m bulkhead.config.secrets", description="Generates missing secrets."
     )
     parser.add_argument("--output", required=True, type=Path, metavar="FILE", help="file with the secrets")
     parser.add_argument("--vault", action="store_true", help="encrypt the file with ansible-vault")

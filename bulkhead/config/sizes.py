@@ -26,7 +26,7 @@ USUAL_MEGABYTES = 384
 LEAST_MEGABYTES = 256
 
 
-class Node(NamedTuple):
+class HostCapacity(NamedTuple):
     """Memory of a host without the shares of its other tiers, and whether it runs pools and queues."""
 
     megabytes: int
@@ -35,10 +35,10 @@ class Node(NamedTuple):
 
 
 # Called only if a size is missing: reading every host takes time.
-Nodes = Callable[[], frozenset[Node]]
+Nodes = Callable[[], frozenset[HostCapacity]]
 
 
-def unknown() -> frozenset[Node]:
+def unknown() -> frozenset[HostCapacity]:
     return frozenset()
 
 
@@ -47,14 +47,14 @@ def nodes_of(
     app_servers: Any,
     workers: Any,
     hosts_of: Callable[[str], Collection[str]] = lambda _: (),
-) -> frozenset[Node]:
+) -> frozenset[HostCapacity]:
     """The kinds of hosts, from the memory of each. Hosts without a valid number are left out.
 
     `hosts_of` returns the hosts of a tier, for those that share a host with the application.
     """
     members = {group: hosts_of(group) for group in TIERS} | {"app_servers": app_servers, "workers": workers}
     return frozenset(
-        Node(
+        HostCapacity(
             for_application(int(megabytes), [group for group in TIERS if host in members[group]]),
             host in app_servers,
             host in workers,
@@ -64,7 +64,9 @@ def nodes_of(
     )
 
 
-def twice(application: Mapping[str, Any], node: Node, beat_megabytes: int = BEAT_MEGABYTES) -> dict[str, int]:
+def twice(
+    application: Mapping[str, Any], node: HostCapacity, beat_megabytes: int = BEAT_MEGABYTES
+) -> dict[str, int]:
     """Memory by cause that a host needs twice, because two releases run side by side during a deploy."""
     by_cause = {}
     if node.pools:
@@ -81,7 +83,7 @@ def twice(application: Mapping[str, Any], node: Node, beat_megabytes: int = BEAT
     return {cause: megabytes for cause, megabytes in by_cause.items() if megabytes}
 
 
-def once(application: Mapping[str, Any], node: Node) -> dict[str, int]:
+def once(application: Mapping[str, Any], node: HostCapacity) -> dict[str, int]:
     """Memory by cause that belongs to no release, or that only one release uses at a time."""
     by_cause = {}
     if node.pools:
@@ -92,7 +94,7 @@ def once(application: Mapping[str, Any], node: Node) -> dict[str, int]:
     return {cause: megabytes for cause, megabytes in by_cause.items() if megabytes}
 
 
-def peak(application: Mapping[str, Any], node: Node, beat_megabytes: int = BEAT_MEGABYTES) -> int:
+def peak(application: Mapping[str, Any], node: HostCapacity, beat_megabytes: int = BEAT_MEGABYTES) -> int:
     """Memory that the application may use on a host during a deploy."""
     return 2 * sum(twice(application, node, beat_megabytes).values()) + sum(once(application, node).values())
 
@@ -131,7 +133,7 @@ def sized(application: Mapping[str, Any], nodes: Nodes = unknown) -> dict[str, A
     return result
 
 
-def _share(application: Mapping[str, Any], node: Node, count: int) -> int:
+def _share(application: Mapping[str, Any], node: HostCapacity, count: int) -> int:
     """Memory for each of the pools and queues that set none, in steps of 32 MB."""
     free = node.megabytes - SYSTEM_MEGABYTES - sum(once(application, node).values())
     free = free // 2 - sum(twice(application, node).values())

@@ -70,8 +70,8 @@ class Tier:
     needs_ipv4: bool = False  # its services write node_address where IPv6 would need brackets
     needs_system_ca: bool = False  # its clients verify it only against the system's trust store
     units: tuple[str, ...] = ()  # must run on every host
-    facts: tuple[str, ...] = ()  # `status` collects them (node/probes/node.py)
-    login: str = ""  # the probe of the application's login to it (node/probes/logins.py)
+    facts: tuple[str, ...] = ()  # `status` collects them: functions of the tier's probe.py
+    login: str = ""  # the function of its login.py that logs in as the application
     login_target: str = ""  # as in "cannot log in to the cache"
     reserved_users: tuple[str, ...] = ()  # the application's user cannot have these names
     data: Mapping[str, str] = field(default_factory=dict, hash=False)  # on the data disk: directory -> owner

@@ -11,6 +11,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from bulkhead.node.processes import capture
+
 PROC = Path("/proc")
 BOOT = Path("/boot")
 REBOOT_REQUIRED = Path("/run/reboot-required")
@@ -46,7 +48,7 @@ class Update:
 
 def pending() -> list[Update]:
     """What `apt-get upgrade --with-new-pkgs` would install from the current package lists."""
-    return parse(subprocess.run(["sh", "-c", SIMULATION], capture_output=True, text=True, check=False).stdout)
+    return parse(capture(["sh", "-c", SIMULATION]).stdout)
 
 
 def cached_pending(wait_seconds: float) -> list[Update] | None:
@@ -139,7 +141,7 @@ def _newer_kernel() -> str | None:
     # A new revision of the package can keep the kernel's release name.
     if running.release in installed and (revision := re.search(r" Debian (\S+)", running.version)):
         query = ["dpkg-query", "--show", "--showformat=${Version}", f"linux-image-{running.release}"]
-        version = subprocess.run(query, capture_output=True, text=True, check=False).stdout
+        version = capture(query).stdout
         if version and version != revision[1]:
             return version
     return None

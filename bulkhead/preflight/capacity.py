@@ -14,7 +14,7 @@ from bulkhead.config.shape import (
     pooled_connections,
     queue_child_megabytes,
 )
-from bulkhead.config.sizes import QUEUE_PARENT_MEGABYTES, Node, once, twice
+from bulkhead.config.sizes import QUEUE_PARENT_MEGABYTES, HostCapacity, once, twice
 from bulkhead.preflight.cluster import Cluster
 
 # With these variables an operator can give a tier more than its share.
@@ -102,7 +102,7 @@ def _memory(cluster: Cluster, application: Application) -> Iterator[Problem]:
         memory = variables.get("node_memory_megabytes")
         if not isinstance(memory, int):
             continue
-        node = Node(memory, host in cluster.group("app_servers"), host in cluster.group("workers"))
+        node = HostCapacity(memory, host in cluster.group("app_servers"), host in cluster.group("workers"))
         beat = cluster.setting(host, "celery", "celery_beat_memory_megabytes")
         double = twice(described, node, beat if isinstance(beat, int) else 0)
         single = once(described, node)

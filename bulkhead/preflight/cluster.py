@@ -9,7 +9,7 @@ from bulkhead.config.application import Application, parse
 from bulkhead.config.environment import Volume
 from bulkhead.config.problem import Origin, Problem, origin_unknown, place
 from bulkhead.config.schema import plain, problems_with
-from bulkhead.config.sizes import Node, nodes_of
+from bulkhead.config.sizes import HostCapacity, nodes_of
 from bulkhead.config.tiers import TIERS
 from bulkhead.preflight.plays import Play, hosts_of
 
@@ -31,7 +31,7 @@ class Cluster:
         described = self.variable("application")
         return parse(described, self.origin, self.nodes) if described is not None else (None, [])
 
-    def nodes(self) -> frozenset[Node]:
+    def nodes(self) -> frozenset[HostCapacity]:
         """The kinds of hosts that run the application."""
         memory = {
             host: plain(variables.get("node_memory_megabytes")) for host, variables in self.hosts.items()

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from pydantic import BaseModel
 
-from bulkhead.config.environment import Environment, LoadBalancer, Node
+from bulkhead.config.environment import Environment, HostVariables, LoadBalancer
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.schema import problems_with
 from bulkhead.config.tiers import TIERS
@@ -19,7 +19,7 @@ def check(cluster: Cluster) -> list[Problem]:
     if "application" not in common:
         hint = "Describe it in group_vars/all/application.yml, as docs/application.md shows."
         problems.append(Problem("application", "the required application is missing", "application", hint))
-    problems += _of_hosts(cluster, Node, cluster.hosts)
+    problems += _of_hosts(cluster, HostVariables, cluster.hosts)
     problems += _of_hosts(cluster, LoadBalancer, cluster.group("load_balancers"))
     problems += _ipv6(cluster)
     missing = {name for name in names if name not in common and cluster.is_broken(name)}

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import json
-import threading
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from bulkhead.cluster.connections import cluster
-from bulkhead.status.facts import gather
 from bulkhead.terminal import screen
 
 if TYPE_CHECKING:
@@ -17,15 +14,12 @@ if TYPE_CHECKING:
 
 def see() -> View:
     """The current state of the cluster."""
-    with cluster() as (inventory, connections):
-        # The rest of this package loads while the probes run.
-        loading = threading.Thread(target=import_module, args=("bulkhead.status.render",))
-        loading.start()
-        facts = gather(inventory, connections)
-    loading.join()
+    # Not above, because others import single modules of this package.
+    from bulkhead.status.facts import gather
     from bulkhead.status.view import view
 
-    return view(inventory, facts)
+    with cluster() as (inventory, connections):
+        return view(inventory, gather(inventory, connections))
 
 
 def run(*, as_json: bool = False) -> int:

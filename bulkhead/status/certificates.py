@@ -27,7 +27,7 @@ class Certificate:
     kind: str  # host: the cluster's CA signed it; own: from pki_certificate; ca
     subject: str
     expires: float  # seconds since 1970
-    well: bool
+    is_healthy: bool
 
 
 def certificates(judge: Judge) -> tuple[Certificate, ...]:
@@ -41,7 +41,7 @@ def certificates(judge: Judge) -> tuple[Certificate, ...]:
         except ValueError:
             unreadable.append(node.host)
     for kind in (CA, HOST, OWN):
-        due = [row for row in rows if row.kind == kind and not row.well]
+        due = [row for row in rows if row.kind == kind and not row.is_healthy]
         _report(judge, [row for row in due if row.expires <= now.timestamp()], now)
         _report(judge, [row for row in due if row.expires > now.timestamp()], now)
     if unreadable:

@@ -8,9 +8,9 @@ from bulkhead.cluster import disks
 from bulkhead.config.problem import listed
 from bulkhead.node.postgres_backup.timelines import SEGMENT_BYTES
 from bulkhead.status.codes import Code
-from bulkhead.status.database import leader_of
-from bulkhead.status.facts import Node
+from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.judge import Judge
+from bulkhead.status.tiers.databases.members import leader_of
 from bulkhead.status.units import byte_count, duration
 
 FULL_PERCENT = 85
@@ -40,7 +40,7 @@ def file_systems(judge: Judge) -> tuple[Row, ...]:
     return tuple(rows)
 
 
-def _check_usage(judge: Judge, node: Node, disk: disks.Disk, limit: int) -> None:
+def _check_usage(judge: Judge, node: HostFacts, disk: disks.Disk, limit: int) -> None:
     if max(disk.used_percent, disk.inodes_percent) <= limit:
         return
     forecast = ""

@@ -8,10 +8,12 @@ from dataclasses import dataclass
 from bulkhead.cluster.connections import ssh_command
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
-from bulkhead.status import database, operations
+from bulkhead.status import operations
 from bulkhead.status.codes import Code
-from bulkhead.status.facts import NOT_INSTALLED, PGBOUNCER, Node
+from bulkhead.status.host_facts import NOT_INSTALLED, HostFacts
 from bulkhead.status.judge import UNKNOWN, Judge
+from bulkhead.status.tiers.databases import members as database
+from bulkhead.status.tiers.databases.tier import PGBOUNCER
 
 # Services that start only when a majority of this group runs them.
 NEEDS_MAJORITY = {"rabbitmq-server.service": "brokers", "etcd.service": "databases"}
@@ -22,7 +24,7 @@ class Releases:
     host: str
     current: str | None
     pools: Mapping[str, Mapping[str, str]]  # pool -> release that runs -> systemd's state
-    well: bool
+    is_healthy: bool
 
 
 def unreachable(judge: Judge) -> Mapping[str, str]:
@@ -131,13 +133,13 @@ def _unjoined_units(judge: Judge, host: str) -> list[str]:
     return [unit for group, name in judge.non_members if name == host for unit in TIERS[group].units]
 
 
-def _code(judge: Judge, node: Node, services: Iterable[str], default: Code) -> Code:
+def _code(judge: Judge, node: HostFacts, services: Iterable[str], default: Code) -> Code:
     """The code for these services. Without PgBouncer on the primary, the application has no database."""
     is_outage = PGBOUNCER in services and database.leader_of(judge) == node.host
     return Code.pgbouncer_down if is_outage else default
 
 
-def _starting(judge: Judge, node: Node, service: str) -> None:
+def _starting(judge: Judge, node: HostFacts, service: str) -> None:
     """Does not suggest `systemctl start`, because systemd is already retrying."""
     members = judge.members(NEEDS_MAJORITY.get(service, ""))
     down = [member.host for member in members if member.services.get(service) not in ("active", "activating")]

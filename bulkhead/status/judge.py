@@ -6,24 +6,22 @@ cluster as a whole lacks something.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from bulkhead.cluster.connections import ssh_command
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
-from bulkhead.renamed import renamed
 from bulkhead.status import codes
 from bulkhead.status.codes import Code
-from bulkhead.status.facts import Facts, Node
+from bulkhead.status.host_facts import Facts, HostFacts
 
 UNKNOWN = "?"
 # Facts that depend on the host alone: if one times out, the host is busy.
 OF_THE_HOST = {"host", "units", "release", "addresses", "disks", "certificates", "version"}
 
 
-@renamed(mend="hint")
 @dataclass(frozen=True)
 class Finding:
     outage: bool  # clients are affected
@@ -59,6 +57,7 @@ class Judge:
     notices: list[Finding] = field(default_factory=list)  # they do not affect the exit code
     non_members: set[tuple[str, str]] = field(default_factory=set)  # group and host; see membership.py
     retired: set[str] = field(default_factory=set)  # hosts that are deliberately out of service
+    back_ends: Mapping[str, Callable[..., Any]] = field(default_factory=dict)  # those of every TierStatus
 
     def report(self, code: Code, subject: str | Iterable[str], message: str, hint: str) -> None:
         """Adds a finding or a notice. A host in several tiers gets the same finding only once."""
@@ -72,24 +71,23 @@ class Judge:
         elif not any((other.code, other.what) == (finding.code, message) for other in self.findings):
             self.findings.append(finding)
 
-    @renamed(mend="hint")
     def outage(self, what: str, hint: str) -> None:
         """Deprecated, like wrong(): the finding has no code. Use report()."""
         self.findings.append(Finding(True, what, hint))
 
-    @renamed(mend="hint")
     def wrong(self, what: str, hint: str) -> None:
         self.findings.append(Finding(False, what, hint))
 
-    def late(self, nodes: list[Node]) -> None:
+    def late(self, nodes: list[HostFacts]) -> None:
         """Adds one finding for all hosts: if many time out, the cause is this machine or the network."""
         seconds = max(timeout for node in nodes for timeout in node.late.values())
         hosts = [node.host for node in nodes]
         message = f"{listed(hosts)} did not respond within {seconds:g} s. Check again; if this persists:"
         self.report(Code.host_timeout, hosts, message, self.on(hosts[0], "uptime"))
 
-    @renamed(mend="hint")
-    def silent(self, node: Node, part: str, what: str, hint: str, code: Code = Code.service_stopped) -> None:
+    def silent(
+        self, node: HostFacts, part: str, what: str, hint: str, code: Code = Code.service_stopped
+    ) -> None:
         """Reports a service that does not respond: it has stopped, or has timed out."""
         if part not in node.late:
             self.report(code, node.host, what, hint)
@@ -113,24 +111,24 @@ class Judge:
     def application(self) -> str:
         return str(self.inventory.application.get("name", ""))
 
-    def nodes(self, group: str) -> list[Node]:
+    def nodes(self, group: str) -> list[HostFacts]:
         """The group's hosts that were probed: `bulkhead queues` skips some."""
         nodes = self.facts.nodes
         return [nodes[host.name] for host in self.inventory.hosts(group) if host.name in nodes]
 
-    def members(self, group: str) -> list[Node]:
+    def members(self, group: str) -> list[HostFacts]:
         """The group's hosts, without those that have not joined its cluster."""
         return [node for node in self.nodes(group) if (group, node.host) not in self.non_members]
 
-    def reached(self, group: str) -> list[Node]:
+    def reached(self, group: str) -> list[HostFacts]:
         return [node for node in self.nodes(group) if node.unreachable is None]
 
-    def no_releases(self, node: Node, playbook: str) -> None:
+    def no_releases(self, node: HostFacts, playbook: str) -> None:
         if not self.busy(node):
             message = f"{node.host} cannot list its releases: {node.unknown.get('release', UNKNOWN)}"
             self.report(Code.releases_unreadable, node.host, message, self.converge(playbook, node.host))
 
-    def busy(self, node: Node) -> bool:
+    def busy(self, node: HostFacts) -> bool:
         """Whether the host itself timed out. That is already reported, and says nothing about its
         services."""
         return not OF_THE_HOST.isdisjoint(node.late)
@@ -148,8 +146,8 @@ class Judge:
     def journal(self, host: str, unit: str) -> str:
         return f"bulkhead logs {host} --unit {unit}"
 
-    def patronictl(self, host: str, words: str = "list") -> str:
-        return self.on(host, f"sudo patronictl {words}")
+    def patronictl(self, host: str, arguments: str = "list") -> str:
+        return self.on(host, f"sudo patronictl {arguments}")
 
     def bring_back(self, host: str) -> str:
         if host not in self.inventory.everyone:

@@ -8,10 +8,11 @@ from dataclasses import dataclass
 from bulkhead.cluster import rabbitmq
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
-from bulkhead.status import facts, operations
+from bulkhead.status import host_facts, operations
 from bulkhead.status.codes import Code
-from bulkhead.status.facts import NOT_INSTALLED, Node
+from bulkhead.status.host_facts import NOT_INSTALLED, HostFacts
 from bulkhead.status.judge import Judge
+from bulkhead.status.tiers.brokers import facts as broker_facts
 
 
 @dataclass(frozen=True)
@@ -55,7 +56,7 @@ def _report_retired(judge: Judge) -> None:
             judge.retired.add(name)
 
 
-def _is_missing(node: Node, group: str, roster: Roster, expected: set[str]) -> bool:
+def _is_missing(node: HostFacts, group: str, roster: Roster, expected: set[str]) -> bool:
     if node.host in roster.members:
         return False
     # A roster without most of the hosts may come from a rebuilt one that has formed a cluster of its own.
@@ -101,7 +102,7 @@ def _name_at(judge: Judge, address: str) -> str:
     return names.get(address, address)
 
 
-def _etcd_members(judge: Judge) -> tuple[facts.EtcdMember, ...]:
+def _etcd_members(judge: Judge) -> tuple[host_facts.EtcdMember, ...]:
     """The list of the best informed member. A partitioned member may have missed a change."""
     reports = [node.etcd for node in judge.nodes("databases") if node.etcd and node.etcd.members]
     best = max(reports, key=lambda etcd: (etcd.healthy, len(etcd.members or ()), etcd.leads), default=None)
@@ -109,7 +110,7 @@ def _etcd_members(judge: Judge) -> tuple[facts.EtcdMember, ...]:
 
 
 def _broker_cluster(judge: Judge) -> rabbitmq.BrokerCluster | None:
-    return rabbitmq.best(facts.clusters(judge.nodes("brokers")))
+    return rabbitmq.best(broker_facts.clusters(judge.nodes("brokers")))
 
 
 def _databases(judge: Judge) -> Iterator[Roster]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bulkhead.cluster import history
 from bulkhead.config.problem import listed
 from bulkhead.status.codes import Code
-from bulkhead.status.facts import Operations
+from bulkhead.status.host_facts import Operations
 from bulkhead.status.judge import Judge
 
 

@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from functools import partial
 
 from bulkhead.cluster import haproxy
 from bulkhead.config.problem import listed
 from bulkhead.status import operations
 from bulkhead.status.codes import Code
-from bulkhead.status.database import leader_of, streams
 from bulkhead.status.judge import Judge
-
-BROKERS = "rabbitmq"  # HAProxy's backend for AMQP
-CACHE = "valkey"  # and for the cache
 
 Seen = Mapping[str, haproxy.Statistics]  # by load balancer
 
@@ -24,7 +19,7 @@ class Server:
     name: str
     states: Mapping[str, str]  # as each load balancer sees it
     sessions: int
-    well: bool
+    is_healthy: bool
 
 
 @dataclass(frozen=True)
@@ -45,17 +40,17 @@ def pools(judge: Judge) -> tuple[Pool, ...]:
     servers = judge.reached("app_servers")
     no_release = bool(servers) and all(node.release and node.release.current is None for node in servers)
     for name in judge.inventory.application.get("pools", {}):
-        rows.append(_pool(judge, name, f"pool_{name}", "app_servers", by_balancer))
+        rows.append(pool_of(judge, name, f"pool_{name}", "app_servers", by_balancer))
     if not no_release:
         _check_pools(judge, rows, by_balancer)
         _check_servers(judge, rows)
-    for backend, check in INTERNAL.items():
+    for backend, check in judge.back_ends.items():
         if any(statistics.backend(backend) for statistics in by_balancer.values()):
             rows.append(check(judge, by_balancer))
     return tuple(rows)
 
 
-def _pool(judge: Judge, name: str, backend: str, group: str, by_balancer: Seen) -> Pool:
+def pool_of(judge: Judge, name: str, backend: str, group: str, by_balancer: Seen) -> Pool:
     backends = {lb: statistics.backend(backend) for lb, statistics in by_balancer.items()}
     servers = []
     for host in judge.inventory.hosts(group):
@@ -103,8 +98,8 @@ def _check_servers(judge: Judge, pools: list[Pool]) -> None:
     for pool in pools:
         for server in pool.servers:
             unreachable = judge.facts.nodes[server.name].unreachable is not None
-            if not (server.well or unreachable or (server.name, pool.name) in drained):
-                groups.setdefault((server.name, _states(server)), []).append((pool, server))
+            if not (server.is_healthy or unreachable or (server.name, pool.name) in drained):
+                groups.setdefault((server.name, states_of(server)), []).append((pool, server))
     for (name, states_by_balancer), affected in groups.items():
         where = _label([pool for pool, _ in affected])
         states = set(affected[0][1].states.values())
@@ -149,56 +144,11 @@ def _is_drained(state: str) -> bool:
     return "drained" in state or state == "maintenance"
 
 
-def _broker_pool(judge: Judge, by_balancer: Seen) -> Pool:
-    """Adds a finding for each healthy broker that is not up. Stopped or drained brokers have their own."""
-    pool = _pool(judge, "brokers", BROKERS, "brokers", by_balancer)
-    for server in pool.servers:
-        node = judge.facts.nodes[server.name]
-        member = node.broker.member(server.name) if node.broker else None
-        if not server.well and member is not None and member.running and not member.drained:
-            lb = next(name for name, state in server.states.items() if state != "up")
-            message = f"{server.name} should be up in pool {pool.name}: {_states(server)}"
-            judge.report(Code.broker_misrouted, server.name, message, judge.journal(lb, "haproxy"))
-    return pool
-
-
-def _states(server: Server) -> str:
+def states_of(server: Server) -> str:
     return ", ".join(f"{state} on {lb}" for lb, state in server.states.items())
 
 
-def _postgres_pool(judge: Judge, by_balancer: Seen, role: str) -> Pool:
-    """Members in the other role are down in this pool, which is correct: they are shown as standby."""
-    primary = leader_of(judge)
-    streaming = {host.name for host in judge.inventory.hosts("databases") if streams(judge, host.name)}
-    expected = ({primary} if primary else set()) if role == "primary" else streaming
-    pool = _in_roles(_pool(judge, f"postgres {role}", f"postgres_{role}", "databases", by_balancer), expected)
-    for server in pool.servers:
-        # A member without a known role, or that does not stream, is already reported.
-        if (
-            not server.well
-            and primary is not None
-            and judge.facts.nodes[server.name].patroni is not None
-            and (server.name == primary or server.name in streaming or role == "primary")
-        ):
-            code = Code.postgres_primary_misrouted if role == "primary" else Code.postgres_replica_misrouted
-            judge.report(code, server.name, _misplaced(pool, server, expected), judge.patronictl(server.name))
-    return pool
-
-
-def _cache_pool(judge: Judge, by_balancer: Seen) -> Pool:
-    """Adds a finding for each member that the load balancers use in the wrong role."""
-    members = {node.host: node.cache for node in judge.nodes("caches") if node.cache is not None}
-    expected = {host for host, member in members.items() if member.leads}
-    pool = _in_roles(_pool(judge, "cache", CACHE, "caches", by_balancer), expected)
-    for server in pool.servers:
-        if not server.well and server.name in members:
-            message = _misplaced(pool, server, expected)
-            hint = judge.journal(next(iter(by_balancer)), "haproxy")
-            judge.report(Code.cache_misrouted, server.name, message, hint)
-    return pool
-
-
-def _in_roles(pool: Pool, expected: Collection[str]) -> Pool:
+def in_roles(pool: Pool, expected: Collection[str]) -> Pool:
     """The pool, in which only these servers should be up."""
     servers = []
     for server in pool.servers:
@@ -211,15 +161,6 @@ def _in_roles(pool: Pool, expected: Collection[str]) -> Pool:
     return Pool(pool.name, pool.backend, tuple(servers))
 
 
-def _misplaced(pool: Pool, server: Server, expected: Collection[str]) -> str:
+def misplaced(pool: Pool, server: Server, expected: Collection[str]) -> str:
     state = "up" if server.name in expected else "down"
-    return f"{server.name} should be {state} in pool {pool.name}: {_states(server)}"
-
-
-# HAProxy's backends for the cluster's own services.
-INTERNAL: Mapping[str, Callable[[Judge, Seen], Pool]] = {
-    "postgres_primary": partial(_postgres_pool, role="primary"),
-    "postgres_replica": partial(_postgres_pool, role="replica"),
-    BROKERS: _broker_pool,
-    CACHE: _cache_pool,
-}
+    return f"{server.name} should be {state} in pool {pool.name}: {states_of(server)}"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import time
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Any
 
 from rich.console import Group, RenderableType
@@ -17,36 +17,27 @@ from rich.text import Text
 from bulkhead.cluster.connections import Connections, cluster
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import RefusedError
-from bulkhead.renamed import renamed
-from bulkhead.status import brokers, hosts, logins, membership, queues, workers
-from bulkhead.status.facts import Facts, look
+from bulkhead.status import hosts, logins, membership
+from bulkhead.status.facts import probe_hosts
+from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Finding, Judge
-from bulkhead.status.render import (
-    QUIET,
-    broker_table,
-    closing,
-    columns,
-    consumers,
-    number,
-    oldest,
-    queue_state,
-    rate,
-    section,
-    verdict,
-)
-from bulkhead.status.view import exit_code_of
+from bulkhead.status.render import closing, verdict
+from bulkhead.status.tiers.brokers import members, queues
+from bulkhead.status.tiers.brokers.screen import broker_table, consumers, oldest, queue_state
+from bulkhead.status.tiers.workers import consumers as workers
+from bulkhead.status.view import as_json, exit_code_of
+from bulkhead.status.widgets import QUIET, columns, number, rate, section
 from bulkhead.terminal import screen
 
 GROUPS = ("brokers", "workers")
 MAX_UNLISTED_ROWS = 20  # --json has all
 
 
-@renamed(told_by="reported_by")
 @dataclass(frozen=True)
 class View:
     environment: str
     reported_by: str | None  # the broker whose view this is
-    brokers: tuple[brokers.Broker, ...]
+    brokers: tuple[members.Broker, ...]
     queues: tuple[queues.Queue, ...]
     findings: tuple[Finding, ...]
     seconds: float
@@ -59,7 +50,7 @@ class View:
         """For `--json`."""
         findings = [finding.data() for finding in self.findings]
         released = {"told_by": self.reported_by}
-        return {**asdict(self), **released, "findings": findings, "exit_code": self.exit_code}
+        return {**as_json(self), **released, "findings": findings, "exit_code": self.exit_code}
 
 
 def view(inventory: Inventory, facts: Facts) -> View:
@@ -67,8 +58,8 @@ def view(inventory: Inventory, facts: Facts) -> View:
     hosts.unreachable(judge)
     logins.logins(judge)
     membership.membership(judge, GROUPS)
-    rows = brokers.brokers(judge)
-    cluster = brokers.seen(judge)
+    rows = members.brokers(judge)
+    cluster = members.seen(judge)
     queue_rows = queues.queues(judge)
     workers.workers(judge)
     hosts.failed_units(judge)
@@ -90,7 +81,7 @@ def see(inventory: Inventory, connections: Connections) -> View:
             hint="To add brokers, see docs/brokers.md.",
         )
     started = time.monotonic()
-    nodes = look(inventory, connections, list(targets.values()))
+    nodes = probe_hosts(inventory, connections, list(targets.values()))
     return view(inventory, Facts(seconds=time.monotonic() - started, nodes=nodes, answers={}))
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from bulkhead.config.problem import listed
 from bulkhead.status.codes import Code
-from bulkhead.status.facts import Updates
+from bulkhead.status.host_facts import Updates
 from bulkhead.status.judge import Judge
 
 # Debian signs the security archive's index for a week, and hosts refresh it daily (role base).

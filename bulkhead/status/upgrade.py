@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from bulkhead.config.problem import listed
-from bulkhead.status import backups
 from bulkhead.status.codes import Code
 from bulkhead.status.judge import Judge
+from bulkhead.status.tiers.databases import backups
 
 WITHOUT_BACKUPS = "0.1.0"
 

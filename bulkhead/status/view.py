@@ -10,43 +10,42 @@ from bulkhead.cluster.busy import Busy
 from bulkhead.cluster.cloud_model import Target
 from bulkhead.config.inventory import Inventory
 from bulkhead.status import (
-    acme,
-    addresses,
-    background,
-    backups,
-    brokers,
-    busy,
-    caches,
     certificates,
-    cloud,
-    database,
     disks,
-    drift,
-    fencing,
     hosts,
     logins,
     membership,
-    monitors,
     operations,
     pools,
-    queues,
-    traffic,
-    updates,
     upgrade,
     volume_backups,
-    workers,
 )
-from bulkhead.status.facts import Facts, Updates
+from bulkhead.status.host_facts import Facts, Updates
 from bulkhead.status.judge import Finding, Judge
-from bulkhead.status.traffic import PoolTraffic
+from bulkhead.status.tiers import caches
+from bulkhead.status.tiers.app_servers.traffic import PoolTraffic
+from bulkhead.status.tiers.brokers import members as brokers
+from bulkhead.status.tiers.brokers import queues
+from bulkhead.status.tiers.catalog import CATALOG, INTERNAL
+from bulkhead.status.tiers.databases import backups, fencing, members
+from bulkhead.status.tiers.load_balancers import acme, addresses
+from bulkhead.status.tiers.workers import background, consumers
 
-ALL_WELL, SOMETHING_WRONG, OUTAGE = 0, 5, 6
+HEALTHY, DEGRADED, OUTAGE = 0, 5, 6
+# The released names of fields in `--json`.
+JSON_NAMES = {"is_healthy": "well", "verified": "proven"}
+
+
+def as_json(screen: Any) -> dict[str, Any]:
+    return asdict(
+        screen, dict_factory=lambda fields: {JSON_NAMES.get(name, name): value for name, value in fields}
+    )
 
 
 def exit_code_of(findings: tuple[Finding, ...]) -> int:
     if any(finding.outage for finding in findings):
         return OUTAGE
-    return SOMETHING_WRONG if findings else ALL_WELL
+    return DEGRADED if findings else HEALTHY
 
 
 @dataclass(frozen=True)
@@ -60,10 +59,10 @@ class View:
     app_servers: tuple[str, ...]
     addresses: tuple[addresses.Address, ...]
     pools: tuple[pools.Pool, ...]
-    database: database.Database | None
+    database: members.Database | None
     brokers: tuple[brokers.Broker, ...]
     queues: tuple[queues.Queue, ...]
-    workers: tuple[workers.Worker, ...]
+    workers: tuple[consumers.Worker, ...]
     scheduler: str | None
     releases: tuple[hosts.Releases, ...]
     failed_units: Mapping[str, tuple[str, ...]]
@@ -93,17 +92,16 @@ class View:
         """For `--json`."""
         findings = [finding.data() for finding in self.findings]
         notices = [notice.data() for notice in self.notices]
-        return {**asdict(self), "findings": findings, "notices": notices, "exit_code": self.exit_code}
+        return {**as_json(self), "findings": findings, "notices": notices, "exit_code": self.exit_code}
 
 
 def view(inventory: Inventory, facts: Facts) -> View:
-    judge = Judge(inventory, facts)
+    judge = Judge(inventory, facts, back_ends=INTERNAL)
     # First, because an expired certificate or a rejected login causes many later findings.
     expiry = certificates.certificates(judge)
     public_certificates = acme.public_certificates(judge)
     logins.logins(judge)
     membership.membership(judge)
-    has_backups = not upgrade.predates_backups(judge)
     # Findings keep this order, after those that affect clients.
     sections: dict[str, Any] = {
         "unreachable": hosts.unreachable(judge),
@@ -111,35 +109,13 @@ def view(inventory: Inventory, facts: Facts) -> View:
         "outdated": upgrade.outdated(judge),
         "operation": operations.operation(judge),
         "disks": disks.file_systems(judge),
-        "addresses": addresses.addresses(judge),
-        "load_balancers": addresses.load_balancers(judge),
-        "targets": cloud.targets(judge),
-        "releases": hosts.releases(judge),
-        "busy": busy.busy(judge),
-        "pools": pools.pools(judge),
-        "traffic": traffic.traffic(judge),
-        "database": database.database(judge),
-        "backups": backups.view(judge) if has_backups else (),
-        "volume_backups": volume_backups.view(judge) if has_backups else (),
-        "brokers": brokers.brokers(judge),
-        "queues": queues.queues(judge),
-        "caches": caches.caches(judge),
-        "workers": workers.workers(judge),
-        "scheduler": workers.scheduler(judge),
-        "processes": background.processes(judge),
-        "timers": background.timers(judge),
-        "failed_units": hosts.failed_units(judge),
-        "updates": updates.updates(judge),
     }
-    addresses.redundancy(judge)
-    hosts.firewalls(judge)
-    drift.drift(judge)
-    monitors.monitors(judge)
+    for tier in CATALOG:
+        sections |= tier.check(judge)
     return View(
         environment=inventory.environment_name,
         sources=inventory.sources,
         host_count=len(facts.nodes),
-        app_servers=tuple(host.name for host in inventory.hosts("app_servers")),
         certificates=expiry,
         public_certificates=public_certificates,
         findings=judge.worst_first,

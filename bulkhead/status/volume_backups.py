@@ -6,9 +6,9 @@ import time
 from dataclasses import dataclass
 
 from bulkhead.cluster import volume_backups
-from bulkhead.status import backups
 from bulkhead.status.codes import Code
 from bulkhead.status.judge import Judge
+from bulkhead.status.tiers.databases import backups
 from bulkhead.status.units import duration
 
 SERVICE = "volume-backup@due"
@@ -24,7 +24,7 @@ class VolumeBackups:
     last: float | None  # start of the last backup
     running: bool
     bytes: int  # of all files in it
-    proven: float | None  # end of the last successful drill
+    verified: float | None  # end of the last successful drill
 
 
 def view(judge: Judge) -> tuple[VolumeBackups, ...]:
@@ -53,7 +53,7 @@ def view(judge: Judge) -> tuple[VolumeBackups, ...]:
                     last=store.last,
                     running=bool(volume.running) and volume.running == store.name,
                     bytes=store.bytes,
-                    proven=volume.proven.at if volume.proven else None,
+                    verified=volume.verified.at if volume.verified else None,
                 )
             )
     return tuple(rows)
@@ -76,7 +76,7 @@ def _check_drill(judge: Judge, host: str, volume: volume_backups.Volume) -> None
     if volume.failed:
         message = f"the last restore drill of {volume.id} failed on {host}: {volume.failed.error}"
         judge.report(Code.volume_drill_failed, volume.id, message, judge.journal(host, DRILL_SERVICE))
-    elif volume.proven and time.time() - volume.proven.at > backups.PROVEN_SECONDS:
-        age = duration(int(time.time() - volume.proven.at))
+    elif volume.verified and time.time() - volume.verified.at > backups.VERIFIED_SECONDS:
+        age = duration(int(time.time() - volume.verified.at))
         message = f"the last verified restore of {volume.id} is {age} old"
         judge.report(Code.volume_drill_overdue, volume.id, message, f"bulkhead volumes.drill {volume.id}")

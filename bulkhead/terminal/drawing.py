@@ -73,10 +73,10 @@ def clock(seconds: float) -> str:
     return f"{minutes}:{rest:02}"
 
 
-def text(x: float, y: float, words: str, style: str) -> str:
-    return f'<text class="{style}" x="{x:g}" y="{y:g}">{safe(words)}</text>'
+def text(x: float, y: float, content: str, style: str) -> str:
+    return f'<text class="{style}" x="{x:g}" y="{y:g}">{safe(content)}</text>'
 
 
-def safe(words: str) -> str:
+def safe(content: str) -> str:
     """Escapes text for XML. Replaces control characters, which XML does not allow."""
-    return escape("".join(character if character.isprintable() else " " for character in words))
+    return escape("".join(character if character.isprintable() else " " for character in content))

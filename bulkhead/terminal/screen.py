@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 import itertools
 import os
 import re
@@ -26,6 +27,7 @@ OPERAND = re.compile(r"[0-9a-f]{12}")  # id of a release
 YES = "Do not ask for confirmation."
 DRY_RUN = "Show the plan and change nothing."
 WITHOUT_LOCK = "Run without the environment's lock, giving a reason. Only while etcd is down."
+SHARED_HELP = {"yes": YES, "dry_run": DRY_RUN, "without_lock": WITHOUT_LOCK, "json": "Print JSON."}
 
 
 # Commands in printed hints. The lab has its own, and `new` and `app.inspect` have no environment.
@@ -117,28 +119,30 @@ def _has_positional(argv: Sequence[str], task: str, arguments: Sequence[Any]) ->
     valued = {name for argument in arguments if argument.takes_value for name in argument.names}
     rest = argv[argv.index(task) :] if task in argv else ()
     return any(
-        not word.startswith("-")
+        not text.startswith("-")
         and not (before.startswith("-") and before.lstrip("-") in {*valued, "environment"})
-        for before, word in itertools.pairwise(rest)
+        for before, text in itertools.pairwise(rest)
     )
 
 
-def has_operand(words: Sequence[str], task: str, *, behind_others: int = 0) -> bool:
+def has_operand(argv: Sequence[str], task: str, *, behind_others: int = 0) -> bool:
     """Whether the command line has `bulkhead TASK OPERAND`, or a release's id anywhere after it.
     `behind_others`: the number of operands that the task requires before it."""
     # A task in a collection is written as lb.failover.
-    indexes = [index for index, word in enumerate(words) if word.rpartition(".")[2] == task]
+    indexes = [index for index, argument in enumerate(argv) if argument.rpartition(".")[2] == task]
     if not indexes:
         return False
-    rest = list(words[indexes[0] + 1 :])
+    rest = list(argv[indexes[0] + 1 :])
     first = rest[: behind_others + 1]
-    if len(first) > behind_others and not any(word.startswith("-") for word in first):
+    if len(first) > behind_others and not any(argument.startswith("-") for argument in first):
         return True
-    return any(OPERAND.fullmatch(word) and before != "--release" for before, word in itertools.pairwise(rest))
+    return any(
+        OPERAND.fullmatch(argument) and before != "--release" for before, argument in itertools.pairwise(rest)
+    )
 
 
 def operation(optional_operand: str = "", **options: str) -> Callable[[Callable[P, int | None]], Any]:
-    """Turns a function into a task. `options` has the help text of each option.
+    """Turns a function into a task. `options` has the help text of each option that is not in SHARED_HELP.
 
     The function returns the exit code. An Error becomes a message and its exit code, without a traceback. A
     traceback means a bug in Bulkhead.
@@ -158,7 +162,9 @@ def operation(optional_operand: str = "", **options: str) -> Callable[[Callable[
             if code:
                 raise Exit(code=code)
 
-        task = fabric.task(run, help=options, klass=Task)
+        parameters = inspect.signature(function).parameters
+        shared = {name: text for name, text in SHARED_HELP.items() if name in parameters}
+        task = fabric.task(run, help=shared | options, klass=Task)
         task.optional_operand = optional_operand
         return task
 

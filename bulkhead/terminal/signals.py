@@ -1,7 +1,7 @@
 """Runs cleanup before the process exits on SIGTERM or SIGHUP.
 
 Every command runs inside `as_interrupt` (screen.py). A deploy and a drain replace its handlers
-(operations/stop.py): they first finish the current step.
+(operations/skeleton/stop.py): they first finish the current step.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 ---
-# The hosts of `lab.up --hosts 7` and more. bulkhead/operations/light_lab.py adds the application servers.
+# The hosts of `lab.up --hosts 7` and more. bulkhead/projects/light_lab.py adds the application servers.
 all:
   children:
     # As in inventories/lab, with the memory to proxy the database connections of 200 servers.

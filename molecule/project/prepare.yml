@@ -38,6 +38,6 @@
     - name: Generate the secrets that the description names
       ansible.builtin.command:
         cmd: >-
-          {{ ansible_playbook_python }} -m bulkhead.secrets
+          {{ ansible_playbook_python }} -m bulkhead.config.secrets
           --output {{ project_state }}/inventory/group_vars/all/secrets.yml
       changed_when: true

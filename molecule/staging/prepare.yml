@@ -26,7 +26,7 @@
     - name: Generate the secrets of each environment
       ansible.builtin.command:
         cmd: >-
-          {{ playbook_dir }}/in-environment {{ item }} {{ ansible_playbook_python }} -m bulkhead.secrets
+          {{ playbook_dir }}/in-environment {{ item }} {{ ansible_playbook_python }} -m bulkhead.config.secrets
           --output {{ staging_inventories }}/{{ item }}/group_vars/all/secrets.yml
         creates: "{{ staging_inventories }}/{{ item }}/group_vars/all/secrets.yml"
       loop: [production, staging]

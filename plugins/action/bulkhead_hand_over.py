@@ -21,10 +21,10 @@ from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.ssh_settings import ansible_host
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import Error
-from bulkhead.operations.databases import switchover
-from bulkhead.operations.databases.members import RealMembers
-from bulkhead.operations.tiers.base import Report
+from bulkhead.operations.skeleton.service import Report
 from bulkhead.operations.tiers.caches import CacheService, RealCaches
+from bulkhead.operations.tiers.databases import switchover
+from bulkhead.operations.tiers.databases.members import RealMembers
 
 ARGUMENTS = {
     "tier": {"type": "str", "required": True, "choices": ["databases", "caches"]},

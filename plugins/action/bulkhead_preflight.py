@@ -22,7 +22,7 @@ from ansible.vars.hostvars import HostVars
 
 from bulkhead.cluster import recording
 from bulkhead.config.ansible_values import is_secret
-from bulkhead.config.environment import Environment, LoadBalancer, Node
+from bulkhead.config.environment import Environment, HostVariables, LoadBalancer
 from bulkhead.config.places import FILES
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.secrets import NAMES as SECRET_NAMES
@@ -49,7 +49,7 @@ COMMON = {
 # Variables that the rules check on every host, besides the options of its roles.
 NAMES = {
     *COMMON,
-    *Node.model_fields,
+    *HostVariables.model_fields,
     *LoadBalancer.model_fields,
     "ansible_port",
     "haproxy_certificates",

@@ -20,7 +20,7 @@ from bulkhead.config.host_variables import values_of
 from bulkhead.config.logins import previous_logins
 from bulkhead.config.memory import APPLICATION, divide
 from bulkhead.config.schema import plain
-from bulkhead.config.sizes import BEAT_MEGABYTES, Node, nodes_of, peak
+from bulkhead.config.sizes import BEAT_MEGABYTES, HostCapacity, nodes_of, peak
 from bulkhead.config.tiers import TIERS
 
 
@@ -50,7 +50,7 @@ def _of_application(function: Callable[..., Any]) -> Callable[..., Any]:
     return wrapped
 
 
-def _nodes(context: Any) -> frozenset[Node]:
+def _nodes(context: Any) -> frozenset[HostCapacity]:
     """The hosts that run the application.
 
     Ansible evaluates a filter again for every task and host, and reading a host's variables takes
@@ -58,7 +58,7 @@ def _nodes(context: Any) -> frozenset[Node]:
     """
     cache = Path(constants.DEFAULT_LOCAL_TMP) / "bulkhead-nodes.json"
     try:
-        return frozenset(Node(*fields) for fields in json.loads(cache.read_text()))
+        return frozenset(HostCapacity(*fields) for fields in json.loads(cache.read_text()))
     except (OSError, ValueError):
         pass
     groups, hostvars = context.get("groups") or {}, context.get("hostvars") or {}
@@ -84,7 +84,7 @@ def memory_share(context: Any, megabytes: int, tier: str) -> int:
     """A tier's share of this host's memory: `node_memory_megabytes | memory_share('databases')`."""
     host = context["inventory_hostname"]
     tiers = [group for group in TIERS if group == tier or host in _hosts_of(context, group)]
-    node = Node(megabytes, "app_servers" in tiers, "workers" in tiers)
+    node = HostCapacity(megabytes, "app_servers" in tiers, "workers" in tiers)
     minimums = {}
     if node.pools or node.queues:
         application = completed(plain(context["application"]), functools.partial(_nodes, context))

@@ -11,7 +11,10 @@ import pytest
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Host, Inventory, VirtualAddress
 from bulkhead.node import probes
-from bulkhead.status.facts import LOGINS, Node, look, parse_node
+from bulkhead.status.facts import parse_node, probe_hosts
+from bulkhead.status.host_facts import HostFacts
+from bulkhead.status.tiers.app_servers.tier import LOGINS
+from bulkhead.status.tiers.catalog import CATALOG
 
 Fab = Callable[..., subprocess.CompletedProcess[str]]
 
@@ -80,10 +83,10 @@ def test_one_release_runs_everywhere(status: dict[str, Any], inventory: Inventor
             assert list(running) == list(current), f"{row['host']}: {pool}"
 
 
-def logins(connections: Connections, host: Host, environment_file: str) -> Node:
+def logins(connections: Connections, host: Host, environment_file: str) -> HostFacts:
     """The host's report on the application's logins, using the settings in this file."""
     settings = {"parts": list(LOGINS.values()), "environment_file": environment_file, "limit_seconds": 10}
-    program = probes.with_secrets("node", {}, "logins")
+    program = probes.with_secrets("node", {}, functions=[tier.login for tier in CATALOG if tier.login])
     command = f"python3 - {shlex.quote(json.dumps(settings))}"
     return parse_node(host.name, json.loads(connections.run(host, command, input=program).stdout))
 
@@ -123,7 +126,7 @@ def test_every_host_reports_its_file_systems(status: dict[str, Any], inventory: 
 def test_etcd_members_are_the_database_hosts(inventory: Inventory) -> None:
     hosts = inventory.hosts("databases")
     with Connections() as connections:
-        nodes = look(inventory, connections, hosts, patient=True)
+        nodes = probe_hosts(inventory, connections, hosts, patient=True)
     for node in nodes.values():
         assert node.etcd, node.unknown
         assert node.etcd.members, node.unknown

@@ -18,7 +18,7 @@ REPLACEMENTS = {
 }
 # Released names stay valid as code: in backticks, imports, calls, attributes, fields, keywords and keys.
 RELEASED = re.compile(
-    r"`\w+=?`|^ *from \S+ import .*|[./]\w+|\w+[(=]|^ +mends: |\bTimetable\b|\"(mend|the way back)\"",
+    r"`\w+=?`|^ *from \S+ import .*|[./]\w+|\w+[(=]|^ +mends: |\bTimetable\b|\"(mends?|the way back)\"",
 )
 EXEMPT = (
     "tests/policy/test_wording.py",

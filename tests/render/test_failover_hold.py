@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from test_haproxy import POOL, inputs, write
 
-from bulkhead.operations.databases.hold import awaiting_response
+from bulkhead.operations.tiers.load_balancers.hold import awaiting_response
 
 NODE = [{"name": "node", "address": "127.0.0.1"}]  # the name in the certificate
 STATUSES = {

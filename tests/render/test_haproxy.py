@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from bulkhead.node.load_balancers import hand_over
-from bulkhead.operations.maintenance import load_balancers as upkeep
+from bulkhead.operations.commands.maintenance import load_balancers as upkeep
 
 Checker = Callable[..., "subprocess.CompletedProcess[str]"]
 

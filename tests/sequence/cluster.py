@@ -14,7 +14,7 @@ from typing import Any
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import project
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 from tests.scenario import wait_until
 from tests.sequence.model import Model
 from tests.sequence.site import Site

@@ -5,9 +5,10 @@ import sys
 from contextlib import nullcontext
 from types import SimpleNamespace
 
-from bulkhead.cluster.connections import each
+from bulkhead.cluster.connections import map_hosts
 from bulkhead.errors import Error, HostError
-from bulkhead.operations import converge
+from bulkhead.operations.commands.converge import run as converge
+from bulkhead.operations.skeleton import playbooks
 from tests.stand_ins.hosts import FILES, HOSTS
 
 
@@ -25,12 +26,14 @@ def operation(inventory, name):
     return SimpleNamespace(inventory=inventory, name=name, say=print, locked=unlocked, record=unlocked)
 
 
-converge.PLAYBOOKS = FILES
+playbooks.PLAYBOOKS = converge.PLAYBOOKS = FILES
 converge.Operation = operation
-converge.Connections = lambda: nullcontext(SimpleNamespace(run=run, each=each))
+converge.Connections = lambda: nullcontext(SimpleNamespace(run=run, map_hosts=map_hosts))
 converge.load = lambda: SimpleNamespace(everyone={name: SimpleNamespace(name=name) for name in HOSTS})
 converge.check_files = lambda **_: None
-converge.fencing = SimpleNamespace(current=lambda *_: SimpleNamespace(serial=0), forget=lambda _: None)
+converge.fencing = playbooks.fencing = SimpleNamespace(
+    current=lambda *_: SimpleNamespace(serial=0), forget=lambda _: None
+)
 try:
     converge.converge(None, full="--full" in sys.argv)
 except Error as error:

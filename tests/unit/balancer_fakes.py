@@ -10,9 +10,9 @@ from cluster_fakes import ADDRESSES, facts
 
 from bulkhead.config.inventory import VirtualAddress
 from bulkhead.errors import Error
-from bulkhead.operations.failover.balancers import Carried, HandOverState, OpenConnections
-from bulkhead.operations.failover.neighbours import NeighbourTable
-from bulkhead.status.facts import Node
+from bulkhead.operations.tiers.load_balancers.balancers import Carried, HandOverState, OpenConnections
+from bulkhead.operations.tiers.load_balancers.neighbours import NeighbourTable
+from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.outside import Answer
 
 MACS = {"lb1": "02:00:00:00:00:01", "lb2": "02:00:00:00:00:02", "app1": "02:00:00:00:00:03"}
@@ -46,7 +46,7 @@ class Balancers:
 
     # queries
 
-    def look(self) -> Mapping[str, Node]:
+    def inspect(self) -> Mapping[str, HostFacts]:
         self.asked.append("look")
         return {
             name: replace(
@@ -59,7 +59,7 @@ class Balancers:
             for name, node in self.nodes.items()
         }
 
-    def tell(self) -> Mapping[str, HandOverState]:
+    def hand_over_states(self) -> Mapping[str, HandOverState]:
         self.asked.append("tell")
         return {
             name: replace(
@@ -111,7 +111,7 @@ class Balancers:
         self.log.append(f"cloud sends {name} to {host}")
         return True
 
-    def misplaced(self, _address: VirtualAddress, _owner: Node) -> str:
+    def misplaced(self, _address: VirtualAddress, _owner: HostFacts) -> str:
         return self.cloud_problem
 
     def command(self, host: str, command: str) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import CommandError
-from bulkhead.operations.deploy.build_unit import SOURCES
+from bulkhead.operations.releases.build.unit import SOURCES
 from tests.sources import package
 
 ROOT = Path(__file__).resolve().parents[2]

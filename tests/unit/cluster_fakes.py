@@ -6,7 +6,7 @@ from typing import Any
 
 from bulkhead.cluster import haproxy, patroni, rabbitmq
 from bulkhead.config.inventory import Inventory, from_data
-from bulkhead.status.facts import Etcd, Facts, Node, Release
+from bulkhead.status.host_facts import Etcd, Facts, HostFacts, Release
 from bulkhead.status.outside import Answer
 
 RELEASE, OLDER = "0123456789ab", "ba9876543210"
@@ -99,7 +99,7 @@ def broker_cluster(
     """The cluster as one broker sees it, with some members changed."""
     members = tuple(
         replace(
-            rabbitmq.Member(name, True, memory_bytes=10**8, memory_limit_bytes=5 * 10**8),
+            rabbitmq.BrokerMember(name, True, memory_bytes=10**8, memory_limit_bytes=5 * 10**8),
             **changes.get(name, {}),
         )
         for name in TIERS["brokers"]
@@ -107,7 +107,7 @@ def broker_cluster(
     return rabbitmq.BrokerCluster(asked, members, all_queues() if queues is None else queues)
 
 
-def outdated(nodes: Mapping[str, Node], **critical: frozenset[str] | None) -> dict[str, Node]:
+def outdated(nodes: Mapping[str, HostFacts], **critical: frozenset[str] | None) -> dict[str, HostFacts]:
     """Each broker still reports that mq2, which was cut off, has the only replica of `mail`.
 
     `critical` has the queues that need each broker according to the replicas. The default is none.
@@ -183,7 +183,7 @@ def all_servers(hosts: Mapping[str, list[str]] = HOSTS, leader: str = "db1") -> 
 def cluster_of(names: list[str], leader: str | None = "db1") -> patroni.PostgresCluster:
     return patroni.PostgresCluster(
         members=tuple(
-            patroni.Member(
+            patroni.PatroniMember(
                 name=name,
                 role="leader" if name == leader else "quorum_standby",
                 state="running" if name == leader else "streaming",
@@ -198,9 +198,9 @@ def cluster_of(names: list[str], leader: str | None = "db1") -> patroni.Postgres
     )
 
 
-def facts(hosts: Mapping[str, list[str]] = HOSTS, **changes: Node) -> Facts:
+def facts(hosts: Mapping[str, list[str]] = HOSTS, **changes: HostFacts) -> Facts:
     """The facts of a healthy cluster, with some nodes changed."""
-    nodes = {name: Node(host=name, failed_units=()) for members in hosts.values() for name in members}
+    nodes = {name: HostFacts(host=name, failed_units=()) for members in hosts.values() for name in members}
     for name in hosts["load_balancers"]:
         nodes[name] = replace(
             nodes[name],
@@ -219,7 +219,7 @@ def facts(hosts: Mapping[str, list[str]] = HOSTS, **changes: Node) -> Facts:
         nodes[name] = replace(
             nodes[name],
             services={"patroni.service": "active", "etcd.service": "active"},
-            patroni=patroni.Node(
+            patroni=patroni.PatroniState(
                 "primary" if leads else "replica", "running", cluster_of(hosts["databases"])
             ),
             etcd=Etcd(healthy=True, leads=leads, reason=""),
@@ -239,5 +239,5 @@ def facts(hosts: Mapping[str, list[str]] = HOSTS, **changes: Node) -> Facts:
     return Facts(seconds=1.2, nodes=nodes, answers=answers)
 
 
-def gone(name: str) -> Node:
-    return Node(host=name, unreachable="no SSH session with 192.0.2.1:22 (no answer in time).")
+def gone(name: str) -> HostFacts:
+    return HostFacts(host=name, unreachable="no SSH session with 192.0.2.1:22 (no answer in time).")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 
 from bulkhead.config.inventory import VirtualAddress
-from bulkhead.operations.drills.load import DATABASE, KEPT, NEW, STREAM, Sample
-from bulkhead.operations.drills.recording import Claim, PacketPath, Recording
+from bulkhead.operations.commands.drills.load import DATABASE, KEPT, NEW, STREAM, Sample
+from bulkhead.operations.commands.drills.recording import Claim, PacketPath, Recording
 
 BEGAN = 1_700_000_000.0
 FAULT, TAKEN, THAWED, ENDED = 6.0, 6.41, 16.0, 21.0
@@ -46,9 +46,11 @@ def frozen() -> Recording:
     for tick in range(int(ENDED * 4)):
         at = tick / 4 + 0.02
         if not FAULT < at < THAWED:
-            recording.words.append(word(at, "lb1", *((PUBLIC1, INTERNAL) if at < FAULT else ())))
-        recording.words.append(word(at, "lb2", *((PUBLIC2,) if at < TAKEN else (PUBLIC1, PUBLIC2, INTERNAL))))
-    recording.words.append(word(TAKEN, "lb2", PUBLIC1, PUBLIC2, INTERNAL))
+            recording.claims.append(word(at, "lb1", *((PUBLIC1, INTERNAL) if at < FAULT else ())))
+        recording.claims.append(
+            word(at, "lb2", *((PUBLIC2,) if at < TAKEN else (PUBLIC1, PUBLIC2, INTERNAL)))
+        )
+    recording.claims.append(word(TAKEN, "lb2", PUBLIC1, PUBLIC2, INTERNAL))
     for address in (PUBLIC1, INTERNAL):
         recording.reached.append(PacketPath(BEGAN, address, "lb1"))
         recording.reached.append(PacketPath(BEGAN + TAKEN + 0.01, address, "lb2"))
@@ -75,5 +77,5 @@ def frozen() -> Recording:
             at += every if not (kind == KEPT and said) else took / 1000
     for number in range(2):
         recording.samples.append(asked(FAULT - 3 + number, 3600, PUBLIC1, STREAM, "ConnectionResetError"))
-    recording.words.sort(key=lambda each: each.at)
+    recording.claims.sort(key=lambda each: each.at)
     return recording

@@ -13,7 +13,8 @@ from cluster_fakes import server, statistics
 from bulkhead.cluster.haproxy import Statistics
 from bulkhead.cluster.traffic import Request
 from bulkhead.errors import Error, FailedError, HostError, RefusedError
-from bulkhead.operations.deploy.plan import AppNode, ServerPool, Target
+from bulkhead.operations.tiers.app_servers.pools import ServerPool
+from bulkhead.operations.tiers.application.hosts import AppNode, Target
 
 OLD, NEW = "ba9876543210", "0123456789ab"
 TARGET = Target(NEW, "n", 1_000_000, 3_000_000)

@@ -18,7 +18,7 @@ import pytest
 
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import FILES, project
-from bulkhead.operations.restore.copy import SOCKET
+from bulkhead.operations.commands.restore.copy import SOCKET
 from tests.forge import Forge
 from tests.lab_operator import STATE, bulkhead, healthy_status, on, run, status
 from tests.trees import Tree

@@ -16,7 +16,7 @@ from bulkhead.cluster.aws.api import FORBIDDEN, Api, code_of, explained
 from bulkhead.cluster.aws.balancer import Balancer, Listener, Targets, restore, withdraw
 from bulkhead.cluster.aws.bucket import Bucket
 from bulkhead.cluster.aws.firewall import Firewall, Rules
-from bulkhead.cluster.aws.kinds import Account, Found, Kind
+from bulkhead.cluster.aws.kinds import Account, Kind, Resource
 from bulkhead.cluster.aws.machines import Address, Attachment, Disk, Machine, terminated_hint
 from bulkhead.cluster.aws.network import MAIN, Gateway, Network, Routes, Subnet
 from bulkhead.cluster.aws.offer import machine_types, offer
@@ -76,7 +76,7 @@ class Aws:
 
     def require_rights(self, changes: Sequence[Change] = ()) -> None:
         """Dry runs of EC2's calls. IAM and Elastic Load Balancing have none."""
-        if not self._account.found:
+        if not self._account.resources:
             self._discover()
         account, tagged = self._account, self._account.tagged
         disk = Part(Disk.name, "", {"zone": self._offer.zones[0], "gigabytes": 10})
@@ -114,15 +114,17 @@ class Aws:
         return True
 
     def _discover(self) -> None:
-        self._account.found.clear()
+        self._account.resources.clear()
         for kind in KINDS:
             existing = kind.find(self._account)
-            self._account.found[kind.name] = {name: existing[name] for name in sorted(existing, key=in_order)}
+            self._account.resources[kind.name] = {
+                name: existing[name] for name in sorted(existing, key=in_order)
+            }
 
     def _desired(self) -> Iterable[Part]:
         return parts(self._cloud, self._offer, self._place, self._boundary)
 
-    def _compare(self, existing: Mapping[str, Mapping[str, Found]], *, remove: bool = False) -> Plan:
+    def _compare(self, existing: Mapping[str, Mapping[str, Resource]], *, remove: bool = False) -> Plan:
         self._boundary = boundary.read(self._api, self._place)
         plan = compare(iter(self._desired()), existing, remove=remove)
         notes = (*plan.notes, *foreign_profiles(self._account), self._boundary.problem)
@@ -130,7 +132,7 @@ class Aws:
 
     def plan(self, *, remove: bool = False) -> Plan:
         self._discover()
-        return self._compare(self._account.found, remove=remove)
+        return self._compare(self._account.resources, remove=remove)
 
     def replacement(self, host: str) -> Plan:
         self._discover()
@@ -143,13 +145,13 @@ class Aws:
                 for name, resource in existing.items()
                 if kind not in _WITH_HOST or name != host
             }
-            for kind, existing in self._account.found.items()
+            for kind, existing in self._account.resources.items()
         }
         for name, port in without[Targets.name].items():
             hosts = port.settings["hosts"] - {host}
-            without[Targets.name][name] = Found(port.id, {**port.settings, "hosts": hosts})
+            without[Targets.name][name] = Resource(port.id, {**port.settings, "hosts": hosts})
         plan = self._compare(without)
-        if host not in self._account.found[Machine.name]:
+        if host not in self._account.resources[Machine.name]:
             return plan
         # As late as possible: if an earlier change fails, the host is still there.
         first = next(index for index, change in enumerate(plan.changes) if change.part.kind == Machine.name)
@@ -158,12 +160,12 @@ class Aws:
 
     def removal(self) -> Plan:
         self._discover()
-        disks = self._account.found[Disk.name]
+        disks = self._account.resources[Disk.name]
         changes = tuple(
             Change("remove", Part(kind.name, name))
             for kind in reversed(KINDS)
             if kind.name not in _KEPT
-            for name in self._account.found[kind.name]
+            for name in self._account.resources[kind.name]
         )
         notes = tuple(
             f"{disk.id}  {name}, {disk.settings['gigabytes']} GB in {disk.settings['zone']}: "
@@ -172,7 +174,7 @@ class Aws:
         )
         buckets = tuple(
             f"{name}: empty it in the S3 console, which also deletes old versions, then: aws s3 rb s3://{name}"
-            for name in self._account.found[Bucket.name]
+            for name in self._account.resources[Bucket.name]
         )
         return Plan(changes, notes + buckets)
 
@@ -198,7 +200,7 @@ class Aws:
             future.result()
 
     def _apply(self, kind: Kind, change: Change) -> None:
-        part, existing = change.part, self._account.found.setdefault(kind.name, {})
+        part, existing = change.part, self._account.resources.setdefault(kind.name, {})
         if change.verb == "remove":
             kind.remove(self._account, part.name, existing[part.name])
             del existing[part.name]
@@ -217,9 +219,9 @@ class Aws:
             seconds=LIST_SECONDS,
             poll_seconds=api.POLL_SECONDS,
         )
-        self._account.found[Machine.name] = running
+        self._account.resources[Machine.name] = running
         if missing := [part.name for part in hosts if part.name not in running]:
-            ended = self._account.found["ended hosts"].get(missing[0])
+            ended = self._account.resources["ended hosts"].get(missing[0])
             reason = ended.more["reason"] if ended else ""
             raise FailedError(
                 f"AWS lists no instance of {listed(missing)}. {reason}".rstrip(), hint=terminated_hint(reason)
@@ -241,11 +243,11 @@ class Aws:
         )
 
     def _raw_disk(self, host: Part) -> str:
-        disk = self._account.found.get(Disk.name, {}).get(host.name)
+        disk = self._account.resources.get(Disk.name, {}).get(host.name)
         return str(device_of(disk.id)) if disk and host.more["group"] == first_boot.RAW_DISK else ""
 
     def site(self) -> Site:
-        existing = self._account.found
+        existing = self._account.resources
         public = existing[Balancer.name].get(MAIN)
         zones = self._offer.zones
         return Site(
@@ -276,7 +278,7 @@ class Aws:
 
     def _forget_keys(self) -> None:
         """Removes the keys of terminated hosts."""
-        running = {instance.id for instance in self._account.found[Machine.name].values()}
+        running = {instance.id for instance in self._account.resources[Machine.name].values()}
         names = [
             parameter["Name"]
             for parameter in self._parameters()

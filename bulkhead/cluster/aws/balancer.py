@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from bulkhead.cluster.aws import api
-from bulkhead.cluster.aws.kinds import ENVIRONMENT_TAG, Account, Fixed, Found
+from bulkhead.cluster.aws.kinds import ENVIRONMENT_TAG, Account, Fixed, Resource
 from bulkhead.cluster.aws.machines import Machine, wait_until_running
 from bulkhead.cluster.aws.network import MAIN, Network, Subnet
 from bulkhead.cluster.cloud_model import Part, Target
@@ -41,14 +41,16 @@ class Targets:
 
     name = "target group"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         hosts = _names(account)
         return {
-            port: Found(arn, {"hosts": frozenset(hosts.get(id_, id_) for id_ in _registered(account, arn))})
+            port: Resource(
+                arn, {"hosts": frozenset(hosts.get(id_, id_) for id_ in _registered(account, arn))}
+            )
             for port, arn in _groups(account).items()
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             SERVICE,
             "create_target_group",
@@ -61,12 +63,12 @@ class Targets:
             **CHECK,
             **CHECKS,
         )["TargetGroups"][0]
-        return Found(response["TargetGroupArn"], {"hosts": frozenset()})
+        return Resource(response["TargetGroupArn"], {"hosts": frozenset()})
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         """Compares instance IDs, because a replaced host keeps its name."""
         desired = {account.id(Machine.name, host): host for host in part.settings["hosts"]}
-        present = _registered(account, found.id)
+        present = _registered(account, resource.id)
         for id_ in desired.keys() - present:
             wait_until_running(account, desired[id_])
         for method, ids in (
@@ -75,16 +77,16 @@ class Targets:
         ):
             if ids:
                 targets = [{"Id": id_} for id_ in sorted(ids)]
-                account.api.settled(SERVICE, method, TargetGroupArn=found.id, Targets=targets)
+                account.api.settled(SERVICE, method, TargetGroupArn=resource.id, Targets=targets)
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        account.api.remove(SERVICE, "delete_target_group", TargetGroupArn=found.id)
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        account.api.remove(SERVICE, "delete_target_group", TargetGroupArn=resource.id)
 
 
 class Balancer:
     name = "load balancer"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         response = account.api.known(
             SERVICE, "describe_load_balancers", Names=[full_name(account.environment)]
         )
@@ -95,33 +97,33 @@ class Balancer:
                 SERVICE, "describe_load_balancer_attributes", LoadBalancerArn=arn
             )["Attributes"]
             across = {"Key": "load_balancing.cross_zone.enabled", "Value": "true"} in attributes
-            balancers[MAIN] = Found(arn, {"all zones": across}, {"endpoint": balancer["DNSName"]})
+            balancers[MAIN] = Resource(arn, {"all zones": across}, {"endpoint": balancer["DNSName"]})
         return balancers
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             SERVICE,
             "create_load_balancer",
             Name=full_name(account.environment),
             Type="network",
             Scheme="internet-facing",
-            Subnets=[subnet.id for subnet in account.found[Subnet.name].values()],
+            Subnets=[subnet.id for subnet in account.resources[Subnet.name].values()],
             Tags=_tags(account),
         )["LoadBalancers"][0]
-        return Found(response["LoadBalancerArn"], {"all zones": False}, {"endpoint": response["DNSName"]})
+        return Resource(response["LoadBalancerArn"], {"all zones": False}, {"endpoint": response["DNSName"]})
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         """With cross-zone balancing, all its addresses route to the hosts of all zones."""
         enabled = "true" if part.settings["all zones"] else "false"
         account.api.settled(
             SERVICE,
             "modify_load_balancer_attributes",
-            LoadBalancerArn=found.id,
+            LoadBalancerArn=resource.id,
             Attributes=[{"Key": "load_balancing.cross_zone.enabled", "Value": enabled}],
         )
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        account.api.remove(SERVICE, "delete_load_balancer", LoadBalancerArn=found.id)
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        account.api.remove(SERVICE, "delete_load_balancer", LoadBalancerArn=resource.id)
 
 
 class Listener(Fixed):
@@ -129,16 +131,16 @@ class Listener(Fixed):
 
     name = "listener"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         return {
-            str(listener["Port"]): Found(listener["ListenerArn"])
-            for balancer in account.found[Balancer.name].values()
+            str(listener["Port"]): Resource(listener["ListenerArn"])
+            for balancer in account.resources[Balancer.name].values()
             for listener in account.api.pages(
                 SERVICE, "describe_listeners", "Listeners", LoadBalancerArn=balancer.id
             )
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             SERVICE,
             "create_listener",
@@ -148,9 +150,9 @@ class Listener(Fixed):
             DefaultActions=[{"Type": "forward", "TargetGroupArn": account.id(Targets.name, part.name)}],
             Tags=_tags(account),
         )
-        return Found(response["Listeners"][0]["ListenerArn"])
+        return Resource(response["Listeners"][0]["ListenerArn"])
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
         """It is deleted with its load balancer."""
 
 
@@ -191,7 +193,7 @@ def restore(account: Account, host: str, *, wait: bool = True) -> None:
 def _change(account: Account, method: str, host: str, *, state: str, seconds: float | None) -> None:
     groups = _groups(account).values()
     _find_hosts(account, groups)
-    if host not in account.found[Machine.name]:
+    if host not in account.resources[Machine.name]:
         raise FailedError(f"AWS lists no instance of {host}.", hint="Run: bulkhead cloud.plan")
     id_ = account.id(Machine.name, host)
     for group in groups:
@@ -233,13 +235,13 @@ def _registered(account: Account, group: str) -> set[str]:
 
 
 def _names(account: Account) -> dict[str, str]:
-    return {host.id: name for name, host in account.found[Machine.name].items()}
+    return {host.id: name for name, host in account.resources[Machine.name].items()}
 
 
 def _find_hosts(account: Account, groups: Iterable[str]) -> None:
     """Reads the hosts again. If a zone's outage prevents that, adds the targets to those already known."""
     try:
-        account.found[Machine.name] = Machine().find(account)
+        account.resources[Machine.name] = Machine().find(account)
     except FailedError:
         ids = {id_ for group in groups for id_ in _health(account, group)}
-        account.found.setdefault(Machine.name, {}).update(Machine().find_by_ids(account, ids))
+        account.resources.setdefault(Machine.name, {}).update(Machine().find_by_ids(account, ids))

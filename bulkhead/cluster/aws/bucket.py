@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from bulkhead.cluster.aws.kinds import Account, Found
+from bulkhead.cluster.aws.kinds import Account, Resource
 from bulkhead.cluster.cloud_model import Part
 from bulkhead.errors import RefusedError
 
@@ -25,21 +25,21 @@ def bucket_part(name: str, days: int) -> Part:
 class Bucket:
     name = "bucket"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         return {
             name: self._describe(account, name)
             for name in account.cloud.buckets
             if account.api.known("s3", "head_bucket", Bucket=name)
         }
 
-    def _describe(self, account: Account, name: str) -> Found:
+    def _describe(self, account: Account, name: str) -> Resource:
         if not account.cloud.deleted_versions_days:
-            return Found(name)
+            return Resource(name)
         try:
             status = _versioning(account, name)
             rules = _lifecycle(account, name)["Rules"]
         except RefusedError:  # the policy of an older version, which must still be able to replace a host
-            return Found(
+            return Resource(
                 name,
                 unmanaged="these credentials may not read its versioning, so deletions may be final. "
                 "Attach the policy that `bulkhead cloud.policies` prints, then run `bulkhead cloud.apply`.",
@@ -47,15 +47,15 @@ class Bucket:
         own = next((rule for rule in rules if rule.get("ID") == RULE), None)
         # Buckets have no tag of their creator. An expiry could delete versions that their owner keeps.
         if status and own is None:
-            return Found(
+            return Resource(
                 name,
                 unmanaged=f"someone else set its versioning ({status.lower()}), so Bulkhead leaves that and "
                 "the expiry of versions alone. `deleted_versions_days: 0` in cloud.yml hides this note.",
             )
         expiry = own.get("NoncurrentVersionExpiration", {}) if own and own["Status"] == "Enabled" else {}
-        return Found(name, {VERSIONING: status == "Enabled", DAYS: expiry.get("NoncurrentDays")})
+        return Resource(name, {VERSIONING: status == "Enabled", DAYS: expiry.get("NoncurrentDays")})
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         region = account.api.region
         place = {} if region == WITHOUT_LOCATION else {"LocationConstraint": region}
         account.api.call(
@@ -64,9 +64,9 @@ class Bucket:
             Bucket=part.name,
             **({"CreateBucketConfiguration": place} if place else {}),
         )
-        return Found(part.name)
+        return Resource(part.name)
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         """The rule comes first: after an interruption, it shows that the versioning is Bulkhead's."""
         lifecycle = _lifecycle(account, part.name)
         others = [rule for rule in lifecycle.pop("Rules") if rule.get("ID") != RULE]
@@ -90,7 +90,7 @@ class Bucket:
                 "s3", "put_bucket_versioning", Bucket=part.name, VersioningConfiguration={"Status": "Enabled"}
             )
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
         raise NotImplementedError("buckets stay")
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from bulkhead.cluster.aws.kinds import Account, Fixed, Found
+from bulkhead.cluster.aws.kinds import Account, Fixed, Resource
 from bulkhead.cluster.aws.network import ANYWHERE, MAIN, Network
 from bulkhead.cluster.cloud_model import Part
 from bulkhead.config.cloud import Cloud
@@ -32,19 +32,19 @@ class Firewall(Fixed):
 
     name = "security group"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         groups = list(
             account.api.pages("ec2", "describe_security_groups", "SecurityGroups", Filters=account.own)
         )
         names = {group["GroupId"]: account.name(self.name, group["Tags"]) for group in groups}
         return {
-            names[group["GroupId"]]: Found(
+            names[group["GroupId"]]: Resource(
                 group["GroupId"], {}, {"rules": _read(group["IpPermissions"], names)}
             )
             for group in groups
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             "ec2",
             "create_security_group",
@@ -53,10 +53,10 @@ class Firewall(Fixed):
             VpcId=account.id(Network.name, MAIN),
             TagSpecifications=account.tagged("security-group", self.name, part.name),
         )
-        return Found(response["GroupId"], {}, {"rules": frozenset()})
+        return Resource(response["GroupId"], {}, {"rules": frozenset()})
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        account.api.remove("ec2", "delete_security_group", GroupId=found.id)
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        account.api.remove("ec2", "delete_security_group", GroupId=resource.id)
 
 
 class Rules:
@@ -64,30 +64,30 @@ class Rules:
 
     name = "rules"
 
-    def find(self, account: Account) -> dict[str, Found]:
-        groups = account.found[Firewall.name]
-        return {name: Found(group.id, {"rules": group.more["rules"]}) for name, group in groups.items()}
+    def find(self, account: Account) -> dict[str, Resource]:
+        groups = account.resources[Firewall.name]
+        return {name: Resource(group.id, {"rules": group.more["rules"]}) for name, group in groups.items()}
 
-    def make(self, account: Account, part: Part) -> Found:
-        return Found(account.id(Firewall.name, part.name), {"rules": frozenset()})
+    def make(self, account: Account, part: Part) -> Resource:
+        return Resource(account.id(Firewall.name, part.name), {"rules": frozenset()})
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
-        desired, present = part.settings["rules"], found.settings["rules"]
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
+        desired, present = part.settings["rules"], resource.settings["rules"]
         for method, changed in (
             ("authorize_security_group_ingress", desired - present),
             ("revoke_security_group_ingress", present - desired),
         ):
             if changed:
                 account.api.settled(
-                    "ec2", method, GroupId=found.id, IpPermissions=[*_as_permissions(changed, account)]
+                    "ec2", method, GroupId=resource.id, IpPermissions=[*_as_permissions(changed, account)]
                 )
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
         """Groups that name each other cannot be removed."""
-        if found.settings["rules"]:
-            permissions = [*_as_permissions(found.settings["rules"], account)]
+        if resource.settings["rules"]:
+            permissions = [*_as_permissions(resource.settings["rules"], account)]
             account.api.remove(
-                "ec2", "revoke_security_group_ingress", GroupId=found.id, IpPermissions=permissions
+                "ec2", "revoke_security_group_ingress", GroupId=resource.id, IpPermissions=permissions
             )
 
 
@@ -113,7 +113,7 @@ def _as_permissions(changed: Iterable[Rule], account: Account) -> Iterator[dict[
     for protocol, first, last, source in sorted(changed):
         ports = (first, last) if protocol in WITH_PORTS else (-1, -1)
         permission: dict[str, Any] = {"IpProtocol": protocol, "FromPort": ports[0], "ToPort": ports[1]}
-        groups = account.found[Firewall.name]
+        groups = account.resources[Firewall.name]
         if "/" not in source:
             permission["UserIdGroupPairs"] = [{"GroupId": groups[source].id if source in groups else source}]
         elif ":" in source:

@@ -14,7 +14,7 @@ ENVIRONMENT_TAG, PART_TAG = "Bulkhead", "BulkheadPart"
 
 
 @dataclass(frozen=True)
-class Found:
+class Resource:
     """An existing resource. `settings` has the same keys as those of its Part."""
 
     id: str
@@ -25,15 +25,15 @@ class Found:
 
 @dataclass(frozen=True)
 class Account:
-    """One environment in an account. `found` is kept up to date while changes are made."""
+    """One environment in an account. `resources` is kept up to date while changes are made."""
 
     api: Api
     environment: str
     cloud: Cloud
-    found: dict[str, dict[str, Found]] = field(default_factory=dict)
+    resources: dict[str, dict[str, Resource]] = field(default_factory=dict)
 
     def id(self, kind: str, name: str) -> str:
-        return self.found[kind][name].id
+        return self.resources[kind][name].id
 
     def tags(self, kind: str, name: str) -> list[dict[str, str]]:
         return [
@@ -62,18 +62,18 @@ class Kind(Protocol):
 
     name: str
 
-    def find(self, account: Account) -> dict[str, Found]: ...
+    def find(self, account: Account) -> dict[str, Resource]: ...
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         """Creates it. Settings that need further calls are corrected afterwards."""
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None: ...
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None: ...
 
-    def remove(self, account: Account, name: str, found: Found) -> None: ...
+    def remove(self, account: Account, name: str, resource: Resource) -> None: ...
 
 
 class Fixed:
     """For immutable kinds: a change would need a new resource."""
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         raise NotImplementedError

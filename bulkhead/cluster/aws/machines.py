@@ -10,7 +10,7 @@ from typing import Any
 from bulkhead.cluster.aws import api, first_boot
 from bulkhead.cluster.aws.api import code_behind
 from bulkhead.cluster.aws.firewall import Firewall
-from bulkhead.cluster.aws.kinds import Account, Fixed, Found
+from bulkhead.cluster.aws.kinds import Account, Fixed, Resource
 from bulkhead.cluster.aws.network import Subnet
 from bulkhead.cluster.aws.roles import Profile
 from bulkhead.cluster.cloud_model import Part
@@ -27,10 +27,10 @@ _ALIVE = ("pending", "running", "stopping", "stopped")
 class Disk(Fixed):
     name = "data disk"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         volumes = account.api.pages("ec2", "describe_volumes", "Volumes", Filters=account.own)
         return {
-            name: Found(
+            name: Resource(
                 volume["VolumeId"],
                 {"gigabytes": volume["Size"], "zone": volume["AvailabilityZone"]},
                 {
@@ -45,14 +45,14 @@ class Disk(Fixed):
             if (name := account.name(self.name, volume["Tags"]))
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         def create(token: str) -> Any:
             return account.api.call(
                 "ec2", "create_volume", ClientToken=token, **self.arguments(account, part)
             )
 
         volume = _create_once(account, part, create, lambda volume: volume["State"].startswith("delet"))
-        return Found(volume["VolumeId"], part.settings, {"attached": []})
+        return Resource(volume["VolumeId"], part.settings, {"attached": []})
 
     def arguments(self, account: Account, part: Part) -> dict[str, Any]:
         """Of CreateVolume, and of its dry run."""
@@ -64,14 +64,14 @@ class Disk(Fixed):
             "TagSpecifications": account.tagged("volume", self.name, part.name),
         }
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
         raise NotImplementedError("data disks stay")
 
 
 class Machine:
     name = "host"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         reservations = account.api.pages(
             "ec2",
             "describe_instances",
@@ -79,18 +79,18 @@ class Machine:
             Filters=account.own,
             PaginationConfig={"PageSize": 1000},
         )
-        alive: dict[str, Found] = {}
+        alive: dict[str, Resource] = {}
         gone: dict[str, list[Any]] = {}
         for instance in (instance for reservation in reservations for instance in reservation["Instances"]):
             name = account.name(self.name, instance["Tags"])
             if instance["State"]["Name"] in _ALIVE:
-                alive[name] = _found(instance)
+                alive[name] = _resource(instance)
             elif name:
                 gone.setdefault(name, []).append(instance)
-        account.found["ended hosts"] = {name: _terminated(instances) for name, instances in gone.items()}
+        account.resources["ended hosts"] = {name: _terminated(instances) for name, instances in gone.items()}
         return alive
 
-    def find_by_ids(self, account: Account, ids: Iterable[str]) -> dict[str, Found]:
+    def find_by_ids(self, account: Account, ids: Iterable[str]) -> dict[str, Resource]:
         """Those that AWS can describe. In an outage of a zone, it describes the others only by their IDs."""
         alive = {}
         for id_ in ids:
@@ -102,15 +102,15 @@ class Machine:
                     for described in reservation["Instances"]
                 ):
                     if instance["State"]["Name"] in _ALIVE:
-                        alive[account.name(self.name, instance.get("Tags", ()))] = _found(instance)
+                        alive[account.name(self.name, instance.get("Tags", ()))] = _resource(instance)
         return alive
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         def launch(token: str) -> Any:
             arguments = self.arguments(account, part)
             return account.api.settled("ec2", "run_instances", ClientToken=token, **arguments)["Instances"][0]
 
-        ended = account.found["ended hosts"].get(part.name)
+        ended = account.resources["ended hosts"].get(part.name)
         instance = _create_once(
             account,
             part,
@@ -118,17 +118,17 @@ class Machine:
             lambda instance: instance["State"]["Name"] not in _ALIVE,
             ended.more["ids"] if ended else (),
         )
-        return _found(instance)
+        return _resource(instance)
 
     def can_launch(self, account: Account, part: Part) -> bool:
         """Whether everything exists that `arguments` refers to."""
         needs = {Subnet.name: "zone", Firewall.name: "group", Profile.name: "group"}
-        return all(part.more[key] in account.found[kind] for kind, key in needs.items())
+        return all(part.more[key] in account.resources[kind] for kind, key in needs.items())
 
     def arguments(self, account: Account, part: Part) -> dict[str, Any]:
         """Of RunInstances, and of its dry run."""
         more, settings = part.more, part.settings
-        disk = account.found[Disk.name].get(part.name)
+        disk = account.resources[Disk.name].get(part.name)
         return {
             "MinCount": 1,
             "MaxCount": 1,
@@ -172,19 +172,19 @@ class Machine:
             ],
         }
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         """Load balancers receive packets for virtual IPs, which AWS otherwise drops."""
         wait_until_running(account, part.name)
         account.api.settled(
-            "ec2", "modify_instance_attribute", InstanceId=found.id, SourceDestCheck={"Value": False}
+            "ec2", "modify_instance_attribute", InstanceId=resource.id, SourceDestCheck={"Value": False}
         )
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
         """Its address and disks are free some seconds later."""
-        account.api.remove("ec2", "terminate_instances", InstanceIds=[found.id])
-        ended = account.found.setdefault("ended hosts", {})
+        account.api.remove("ec2", "terminate_instances", InstanceIds=[resource.id])
+        ended = account.resources.setdefault("ended hosts", {})
         before = ended[name].more["ids"] if name in ended else []
-        ended[name] = Found("", {}, {"ids": [*before, found.id]})
+        ended[name] = Resource("", {}, {"ids": [*before, resource.id]})
 
 
 class Attachment:
@@ -192,24 +192,24 @@ class Attachment:
 
     name = "attachment"
 
-    def find(self, account: Account) -> dict[str, Found]:
-        hosts = account.found[Machine.name]
+    def find(self, account: Account) -> dict[str, Resource]:
+        hosts = account.resources[Machine.name]
         return {
-            name: Found(disk.id, {"host": hosts[name].id})
-            for name, disk in account.found[Disk.name].items()
+            name: Resource(disk.id, {"host": hosts[name].id})
+            for name, disk in account.resources[Disk.name].items()
             if name in hosts and hosts[name].id in disk.more["attached"]
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         host, disk = account.id(Machine.name, part.name), account.id(Disk.name, part.name)
         wait_until_running(account, part.name)
         account.api.settled("ec2", "attach_volume", VolumeId=disk, InstanceId=host, Device=DEVICE)
-        return Found(disk, {"host": host})
+        return Resource(disk, {"host": host})
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         raise NotImplementedError
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
         """The disk is free once its host has terminated."""
 
 
@@ -218,26 +218,26 @@ class Address(Fixed):
 
     name = "public address"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         response = account.api.call("ec2", "describe_addresses", Filters=account.own)
         return {
-            account.name(self.name, address["Tags"]): Found(
+            account.name(self.name, address["Tags"]): Resource(
                 address["AllocationId"], {}, {"address": address["PublicIp"]}
             )
             for address in response["Addresses"]
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         response = account.api.call(
             "ec2",
             "allocate_address",
             Domain="vpc",
             TagSpecifications=account.tagged("elastic-ip", self.name, part.name),
         )
-        return Found(response["AllocationId"], {}, {"address": response["PublicIp"]})
+        return Resource(response["AllocationId"], {}, {"address": response["PublicIp"]})
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        account.api.remove("ec2", "release_address", AllocationId=found.id)
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        account.api.remove("ec2", "release_address", AllocationId=resource.id)
 
 
 def wait_until_running(account: Account, host: str) -> None:
@@ -275,14 +275,16 @@ def _reason(instance: Any) -> str:
     return str(instance.get("StateReason", {}).get("Message", ""))
 
 
-def _terminated(instances: list[Any]) -> Found:
+def _terminated(instances: list[Any]) -> Resource:
     """The terminated instances of one host."""
     last = max(instances, key=lambda instance: instance["LaunchTime"])
-    return Found("", {}, {"ids": [instance["InstanceId"] for instance in instances], "reason": _reason(last)})
+    return Resource(
+        "", {}, {"ids": [instance["InstanceId"] for instance in instances], "reason": _reason(last)}
+    )
 
 
-def _found(instance: Any) -> Found:
-    return Found(
+def _resource(instance: Any) -> Resource:
+    return Resource(
         instance["InstanceId"],
         {
             "type": instance["InstanceType"],

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from bulkhead.cluster.aws.kinds import Account, Fixed, Found
+from bulkhead.cluster.aws.kinds import Account, Fixed, Resource
 from bulkhead.cluster.cloud_model import Part
 from bulkhead.errors import RefusedError
 
@@ -15,7 +15,7 @@ ANYWHERE = "0.0.0.0/0"
 class Network(Fixed):
     name = "network"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         vpcs = list(account.api.pages("ec2", "describe_vpcs", "Vpcs", Filters=account.own))
         if len(vpcs) > 1:
             raise RefusedError(
@@ -24,62 +24,62 @@ class Network(Fixed):
                 hint="Remove the tag Bulkhead from the one that is not used.",
             )
         return {
-            account.name(self.name, vpc["Tags"]): Found(vpc["VpcId"], {"range": vpc["CidrBlock"]})
+            account.name(self.name, vpc["Tags"]): Resource(vpc["VpcId"], {"range": vpc["CidrBlock"]})
             for vpc in vpcs
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         response = account.api.call(
             "ec2",
             "create_vpc",
             CidrBlock=part.settings["range"],
             TagSpecifications=account.tagged("vpc", self.name, part.name),
         )
-        return Found(response["Vpc"]["VpcId"], part.settings)
+        return Resource(response["Vpc"]["VpcId"], part.settings)
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        account.api.remove("ec2", "delete_vpc", VpcId=found.id)
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        account.api.remove("ec2", "delete_vpc", VpcId=resource.id)
 
 
 class Gateway:
     name = "internet gateway"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         gateways = account.api.pages(
             "ec2", "describe_internet_gateways", "InternetGateways", Filters=account.own
         )
         return {
-            account.name(self.name, gateway["Tags"]): Found(
+            account.name(self.name, gateway["Tags"]): Resource(
                 gateway["InternetGatewayId"], {"attached": bool(gateway["Attachments"])}
             )
             for gateway in gateways
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         response = account.api.call(
             "ec2",
             "create_internet_gateway",
             TagSpecifications=account.tagged("internet-gateway", self.name, part.name),
         )
-        return Found(response["InternetGateway"]["InternetGatewayId"], {"attached": False})
+        return Resource(response["InternetGateway"]["InternetGatewayId"], {"attached": False})
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         account.api.settled(
             "ec2",
             "attach_internet_gateway",
-            InternetGatewayId=found.id,
+            InternetGatewayId=resource.id,
             VpcId=account.id(Network.name, MAIN),
         )
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        if found.settings["attached"]:
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        if resource.settings["attached"]:
             account.api.remove(
                 "ec2",
                 "detach_internet_gateway",
-                InternetGatewayId=found.id,
+                InternetGatewayId=resource.id,
                 VpcId=account.id(Network.name, MAIN),
             )
-        account.api.remove("ec2", "delete_internet_gateway", InternetGatewayId=found.id)
+        account.api.remove("ec2", "delete_internet_gateway", InternetGatewayId=resource.id)
 
 
 class Routes:
@@ -87,10 +87,10 @@ class Routes:
 
     name = "route table"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         tables = account.api.pages("ec2", "describe_route_tables", "RouteTables", Filters=account.own)
         return {
-            account.name(self.name, table["Tags"]): Found(
+            account.name(self.name, table["Tags"]): Resource(
                 table["RouteTableId"],
                 {"internet": any(route.get("DestinationCidrBlock") == ANYWHERE for route in table["Routes"])},
                 {
@@ -104,36 +104,38 @@ class Routes:
             for table in tables
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             "ec2",
             "create_route_table",
             VpcId=account.id(Network.name, MAIN),
             TagSpecifications=account.tagged("route-table", self.name, part.name),
         )
-        return Found(response["RouteTable"]["RouteTableId"], {"internet": False}, {"subnets": []})
+        return Resource(response["RouteTable"]["RouteTableId"], {"internet": False}, {"subnets": []})
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         account.api.settled(
             "ec2",
             "create_route",
-            RouteTableId=found.id,
+            RouteTableId=resource.id,
             DestinationCidrBlock=ANYWHERE,
             GatewayId=account.id(Gateway.name, MAIN),
         )
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        account.api.remove("ec2", "delete_route_table", RouteTableId=found.id)
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        account.api.remove("ec2", "delete_route_table", RouteTableId=resource.id)
 
 
 class Subnet:
     name = "subnet"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         subnets = account.api.pages("ec2", "describe_subnets", "Subnets", Filters=account.own)
-        routed = {subnet for table in account.found[Routes.name].values() for subnet in table.more["subnets"]}
+        routed = {
+            subnet for table in account.resources[Routes.name].values() for subnet in table.more["subnets"]
+        }
         return {
-            account.name(self.name, subnet["Tags"]): Found(
+            account.name(self.name, subnet["Tags"]): Resource(
                 subnet["SubnetId"],
                 {
                     "range": subnet["CidrBlock"],
@@ -144,7 +146,7 @@ class Subnet:
             for subnet in subnets
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             "ec2",
             "create_subnet",
@@ -153,15 +155,15 @@ class Subnet:
             AvailabilityZone=part.settings["zone"],
             TagSpecifications=account.tagged("subnet", self.name, part.name),
         )
-        return Found(response["Subnet"]["SubnetId"], {**part.settings, "routed": False})
+        return Resource(response["Subnet"]["SubnetId"], {**part.settings, "routed": False})
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         account.api.settled(
             "ec2",
             "associate_route_table",
             RouteTableId=account.id(Routes.name, MAIN),
-            SubnetId=found.id,
+            SubnetId=resource.id,
         )
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        account.api.remove("ec2", "delete_subnet", SubnetId=found.id)
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        account.api.remove("ec2", "delete_subnet", SubnetId=resource.id)

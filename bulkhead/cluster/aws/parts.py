@@ -9,7 +9,7 @@ from bulkhead.cluster.aws.balancer import Balancer, Listener, Targets
 from bulkhead.cluster.aws.boundary import Boundary
 from bulkhead.cluster.aws.bucket import bucket_part
 from bulkhead.cluster.aws.firewall import Firewall, Rules, rules
-from bulkhead.cluster.aws.kinds import Found
+from bulkhead.cluster.aws.kinds import Resource
 from bulkhead.cluster.aws.machines import Address, Attachment, Disk, Machine
 from bulkhead.cluster.aws.network import MAIN, Gateway, Network, Routes, Subnet
 from bulkhead.cluster.aws.rights import Place, host
@@ -159,7 +159,7 @@ _FIXED = {
 
 
 def compare(
-    wanted: Iterator[Part], found: Mapping[str, Mapping[str, Found]], *, remove: bool = False
+    wanted: Iterator[Part], resources: Mapping[str, Mapping[str, Resource]], *, remove: bool = False
 ) -> Plan:
     """The changes from the existing resources to the desired ones."""
     changes: list[Change] = []
@@ -169,7 +169,7 @@ def compare(
     for part in wanted:
         if part.kind == Machine.name:
             hosts.add(part.name)
-        present = found.get(part.kind, {}).get(part.name)
+        present = resources.get(part.kind, {}).get(part.name)
         if present is None:
             changes.append(Change("create", part))
             if part.obstacle and not any(obstacle.endswith(part.obstacle) for obstacle in obstacles):
@@ -187,7 +187,7 @@ def compare(
             )
         if corrected := tuple(key for key in different if (part.kind, key) not in _FIXED):
             changes.append(Change("change", part, corrected))
-    gone = [name for name in found.get(Machine.name, {}) if name not in hosts]
+    gone = [name for name in resources.get(Machine.name, {}) if name not in hosts]
     if remove:
         changes += [Change("remove", Part(Machine.name, name)) for name in gone]
     else:
@@ -204,6 +204,6 @@ def in_order(name: str) -> tuple[str, int]:
     return prefix, int(name[len(prefix) :] or 0)
 
 
-def settings_of(part: Part, present: Found) -> tuple[str, ...]:
+def settings_of(part: Part, present: Resource) -> tuple[str, ...]:
     """The settings that a new resource still needs."""
     return tuple(key for key, value in part.settings.items() if present.settings.get(key) != value)

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from bulkhead.cluster.aws.kinds import ENVIRONMENT_TAG, Account, Found
+from bulkhead.cluster.aws.kinds import ENVIRONMENT_TAG, Account, Resource
 from bulkhead.cluster.cloud_model import Part
 from bulkhead.config.cloud import GROUPS
 from bulkhead.errors import RefusedError
@@ -47,9 +47,9 @@ def _legacy_name(account: Account, group: str) -> str:
 
 def foreign_profiles(account: Account) -> Iterator[str]:
     """Notes about hosts whose role, from an earlier version, now belongs to another region."""
-    own = {role.id for role in account.found[Role.name].values()}
+    own = {role.id for role in account.resources[Role.name].values()}
     foreign = {_legacy_name(account, group) for group in GROUPS} - own
-    for name, host in account.found["host"].items():
+    for name, host in account.resources["host"].items():
         if (profile := host.more.get("IamInstanceProfile", {}).get("Arn", "").rpartition("/")[2]) in foreign:
             yield (
                 f"host {name} has the role {profile}, whose permissions are for another region. "
@@ -80,7 +80,7 @@ def _tags(account: Account) -> list[dict[str, str]]:
 class Role:
     name = "role"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         existing, roles = _list(account, "list_roles", "Role"), {}
         for group in GROUPS:
             if (name := full_name(account, group)) in existing:
@@ -92,7 +92,7 @@ class Role:
             else:
                 continue
             settings = {"boundary": self._boundary(account, name), "policy": policy}
-            roles[group] = Found(name, settings, {"path": existing[name]["Path"]})
+            roles[group] = Resource(name, settings, {"path": existing[name]["Path"]})
         return roles
 
     def _boundary(self, account: Account, name: str) -> str:
@@ -107,7 +107,7 @@ class Role:
         response = account.api.known("iam", "get_role_policy", RoleName=name, PolicyName=POLICY)
         return response and response["PolicyDocument"]
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         name, boundary = full_name(account, part.name), part.more.get("boundary", "")
         with _explaining_denial(part):
             account.api.call(
@@ -119,50 +119,50 @@ class Role:
                 Tags=_tags(account),
                 **({"PermissionsBoundary": boundary} if boundary else {}),
             )
-        return Found(name, {"boundary": boundary, "policy": None}, {"path": path(account)})
+        return Resource(name, {"boundary": boundary, "policy": None}, {"path": path(account)})
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         """The boundary comes first: operators cannot write the policy of a role without it."""
         with _explaining_denial(part):
             if "boundary" in settings:
                 account.api.settled(
                     "iam",
                     "put_role_permissions_boundary",
-                    RoleName=found.id,
+                    RoleName=resource.id,
                     PermissionsBoundary=part.settings["boundary"],
                 )
-            if found.settings["policy"] != part.settings["policy"]:
+            if resource.settings["policy"] != part.settings["policy"]:
                 account.api.settled(
                     "iam",
                     "put_role_policy",
-                    RoleName=found.id,
+                    RoleName=resource.id,
                     PolicyName=POLICY,
                     PolicyDocument=json.dumps(part.settings["policy"]),
                 )
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        account.api.remove("iam", "delete_role_policy", RoleName=found.id, PolicyName=POLICY)
-        account.api.remove("iam", "delete_role", RoleName=found.id)
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        account.api.remove("iam", "delete_role_policy", RoleName=resource.id, PolicyName=POLICY)
+        account.api.remove("iam", "delete_role", RoleName=resource.id)
 
 
 class Profile:
     name = "instance profile"
 
-    def find(self, account: Account) -> dict[str, Found]:
+    def find(self, account: Account) -> dict[str, Resource]:
         existing, roles = (
             _list(account, "list_instance_profiles", "InstanceProfile"),
-            account.found[Role.name],
+            account.resources[Role.name],
         )
         names = {group: roles[group].id if group in roles else full_name(account, group) for group in GROUPS}
         return {
-            group: Found(name, {"role": bool(existing[name]["Roles"])})
+            group: Resource(name, {"role": bool(existing[name]["Roles"])})
             for group, name in names.items()
             if name in existing
         }
 
-    def make(self, account: Account, part: Part) -> Found:
+    def make(self, account: Account, part: Part) -> Resource:
         """With the name and path of its role."""
-        role = account.found[Role.name][part.name]
+        role = account.resources[Role.name][part.name]
         account.api.call(
             "iam",
             "create_instance_profile",
@@ -170,22 +170,22 @@ class Profile:
             Path=role.more["path"],
             Tags=_tags(account),
         )
-        return Found(role.id, {"role": False})
+        return Resource(role.id, {"role": False})
 
-    def correct(self, account: Account, part: Part, found: Found, settings: Iterable[str]) -> None:
+    def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:
         account.api.settled(
             "iam",
             "add_role_to_instance_profile",
-            InstanceProfileName=found.id,
+            InstanceProfileName=resource.id,
             RoleName=account.id(Role.name, part.name),
         )
 
-    def remove(self, account: Account, name: str, found: Found) -> None:
-        if found.settings["role"]:
+    def remove(self, account: Account, name: str, resource: Resource) -> None:
+        if resource.settings["role"]:
             account.api.remove(
                 "iam",
                 "remove_role_from_instance_profile",
-                InstanceProfileName=found.id,
-                RoleName=found.id,
+                InstanceProfileName=resource.id,
+                RoleName=resource.id,
             )
-        account.api.remove("iam", "delete_instance_profile", InstanceProfileName=found.id)
+        account.api.remove("iam", "delete_instance_profile", InstanceProfileName=resource.id)

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bulkhead.node.acme.settings import CA_FILE
+from bulkhead.node.processes import capture
 
 # Only PEM blocks are kept: in HAProxy's runtime API, whatever follows an empty line is a command.
 BLOCK = re.compile(r"(-----BEGIN ([A-Z ]+)-----\n[A-Za-z0-9+/=]+(?:\n[A-Za-z0-9+/=]+)*\n-----END \2-----)")
@@ -83,4 +84,4 @@ def _in_file(text: str) -> Iterator[str]:
 
 def _openssl(*arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
     command = ["openssl", *arguments]
-    return subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
+    return capture(command, input=stdin)

@@ -12,6 +12,7 @@ from typing import Any
 from bulkhead.node.acme import attempts, install, lego
 from bulkhead.node.acme.settings import REPORT, REQUEST, SETTINGS, Settings, served_file
 from bulkhead.node.errors import Refusal
+from bulkhead.node.processes import capture
 
 UNIT = "bulkhead-acme.service"
 WAIT_SECONDS = 120
@@ -98,7 +99,7 @@ def _served() -> dict[str, str]:
 
 def _systemctl(action: str) -> subprocess.CompletedProcess[str]:
     command = ["systemctl", action, UNIT]
-    return subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
+    return capture(command, timeout=WAIT_SECONDS)
 
 
 def main(arguments: list[str]) -> int:

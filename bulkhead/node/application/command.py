@@ -12,25 +12,25 @@ import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 
 
-def program_of(words: Sequence[str], environment: Mapping[str, str]) -> str:
+def program_of(arguments: Sequence[str], environment: Mapping[str, str]) -> str:
     """The path of the program. Exits with a message if it is not found."""
     path = environment.get("PATH", os.defpath)
-    if program := shutil.which(words[0], path=path):
+    if program := shutil.which(arguments[0], path=path):
         return program
-    sys.exit(f"the release has no program {words[0]!r} ({path}); correct `command` in the description")
+    sys.exit(f"the release has no program {arguments[0]!r} ({path}); correct `command` in the description")
 
 
 class Command:
-    def __init__(self, words: Sequence[str], environment: Mapping[str, str]) -> None:
+    def __init__(self, arguments: Sequence[str], environment: Mapping[str, str]) -> None:
         self._pid = 0
         self._terminated = False
         self.stopped = False  # by systemd
         signal.signal(signal.SIGTERM, lambda *_: self._stop())
-        program = program_of(words, environment)
-        self._process = subprocess.Popen([program, *words[1:]], env=environment, start_new_session=True)
+        program = program_of(arguments, environment)
+        self._process = subprocess.Popen([program, *arguments[1:]], env=environment, start_new_session=True)
         self._pid = self._process.pid
         if self.stopped:
             self.end()
@@ -50,14 +50,14 @@ class Command:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self._pid, signal.SIGKILL)
 
-    def wait(self, look: Callable[[float], None]) -> int:
-        """Returns the exit code, or the negated signal number. Calls `look` once a second with the elapsed
+    def wait(self, poll: Callable[[float], None]) -> int:
+        """Returns the exit code, or the negated signal number. Calls `poll` once a second with the elapsed
         time."""
         started = time.monotonic()
         handle = os.pidfd_open(self._pid)
         try:
-            while not select.select([handle], [], [], LOOK_SECONDS)[0]:
-                look(time.monotonic() - started)
+            while not select.select([handle], [], [], POLL_SECONDS)[0]:
+                poll(time.monotonic() - started)
         finally:
             os.close(handle)
         code = self._process.wait()

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Any
 
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 
 
 class Subscription:
@@ -62,6 +62,6 @@ def count_by_consumer(app: Any) -> None:
 
         def register_with_event_loop(self, worker: Any, hub: Any) -> None:
             # Celery's loop applies the count only if it differs from the previous one.
-            hub.call_repeatedly(LOOK_SECONDS, lambda: setattr(worker.qos, "prev", None))
+            hub.call_repeatedly(POLL_SECONDS, lambda: setattr(worker.qos, "prev", None))
 
     app.steps["consumer"].add(Prefetch)

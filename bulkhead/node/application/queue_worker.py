@@ -20,7 +20,7 @@ from bulkhead.node.application.countdown import delay_in_broker
 from bulkhead.node.application.prefetch import count_by_consumer
 from bulkhead.node.notify import notify
 
-LOOK_SECONDS = 2
+CHECK_SECONDS = 2
 
 
 class Watch:
@@ -58,7 +58,7 @@ class Watch:
 
     def run(self) -> None:
         pause = threading.Event()
-        while not pause.wait(LOOK_SECONDS):
+        while not pause.wait(CHECK_SECONDS):
             self.report()
 
 

@@ -108,11 +108,11 @@ def keys(fingerprint: str) -> None:
         print(line)
 
 
-def key_line(found: dict[str, Any]) -> str:
+def key_line(data: dict[str, Any]) -> str:
     """The authorized_keys line of the stored key. sshd compares it with the offered key."""
-    if not found:
+    if not data:
         return ""
-    number, algorithm, blob = found["id"], found["algorithm"], found["blob"]
+    number, algorithm, blob = data["id"], data["algorithm"], data["blob"]
     if type(number) is not int or not ALGORITHM.fullmatch(algorithm) or not BLOB.fullmatch(blob):
         raise Refusal("The application returned an invalid key.")
     return f'restrict,command="{PROGRAM} command {number}" {algorithm} {blob}'

@@ -36,6 +36,7 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.node.errors import Refusal
+from bulkhead.node.processes import capture
 
 UNIT = "rabbitmq-server.service"
 ENVIRONMENT = Path("/etc/rabbitmq/rabbitmq-env.conf")
@@ -67,9 +68,7 @@ class FailedError(Exception):
 
 def run(*command: str, seconds: float = 120) -> Done:
     try:
-        return subprocess.run(
-            command, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=seconds, check=False
-        )
+        return capture(command, stdin=subprocess.DEVNULL, timeout=seconds)
     except subprocess.TimeoutExpired as error:
         return subprocess.CompletedProcess(
             command, 124, "", f"{' '.join(command)}: timed out after {error.timeout} s"

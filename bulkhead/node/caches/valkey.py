@@ -71,13 +71,13 @@ class Valkey:
         self._login = ("AUTH", user, password)
         self._path = path
 
-    def call(self, *words: str) -> Any:
+    def call(self, *arguments: str) -> Any:
         """Valkey's reply. Raises SilentError if there is none, and RefusedError for an error reply."""
         try:
             with socket.socket(socket.AF_UNIX) as connection:
                 connection.settimeout(ANSWER_SECONDS)
                 connection.connect(self._path)
-                connection.sendall(command(self._login) + command(words))
+                connection.sendall(command(self._login) + command(arguments))
                 with connection.makefile("rb") as stream:
                     reply(stream)
                     return reply(stream)
@@ -86,14 +86,14 @@ class Valkey:
         except OSError as error:
             raise SilentError(f"Valkey does not respond: {error}") from None
 
-    def look(self) -> Seen:
+    def inspect(self) -> Seen:
         text = self.call("INFO", "server", "replication", "memory", "keyspace")
         return Seen(dict(line.split(":", 1) for line in text.splitlines() if ":" in line))
 
 
-def command(words: tuple[str, ...]) -> bytes:
+def command(arguments: tuple[str, ...]) -> bytes:
     """A command in Valkey's protocol, RESP."""
-    parts = [word.encode() for word in words]
+    parts = [argument.encode() for argument in arguments]
     return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%s\r\n" % (len(part), part) for part in parts)
 
 

@@ -106,7 +106,7 @@ class Watch:
 
     def _inspect(self) -> Seen | None:
         try:
-            info = self._valkey.look()
+            info = self._valkey.inspect()
         except StoppedError:
             self._release()
             return None
@@ -190,7 +190,7 @@ def primary_of(members: Members) -> str:
 
 
 def status(valkey: Valkey, members: Members) -> dict[str, Any]:
-    info = valkey.look()
+    info = valkey.inspect()
     try:
         primary: str | None = primary_of(members)
     except (OSError, EtcdError):
@@ -223,7 +223,7 @@ def wait(valkey: Valkey, members: Members, seconds: int) -> int:
 def lacking(valkey: Valkey, members: Members) -> str:
     """Why this member is neither the primary nor in sync with it. Empty if it is."""
     try:
-        info = valkey.look()
+        info = valkey.inspect()
         if info.leads or info.hears_primary:
             return ""
         primary = primary_of(members)

@@ -60,7 +60,7 @@ COLLATIONS = """
       AND c.oid >= 16384"""
 
 
-def look(source: Side | None, cluster: Side) -> dict[str, Any]:
+def inspect(source: Side | None, cluster: Side) -> dict[str, Any]:
     return {
         "source": {**of_source(source), "settings": _missing_settings(source, cluster)} if source else None,
         "cluster": of_cluster(cluster),

@@ -65,7 +65,7 @@ class Catalog:
         return best([source for source in sources if source], at)
 
     def report(self, at: float | None) -> dict[str, Any]:
-        """The source for a time, for the controller (operations/restore/source.py)."""
+        """The source for a time, for the controller (operations/tiers/databases/restore/source.py)."""
         source = self.source(at)
         ends = [backup.ended for _, database in self.databases() for backup in database.backups]
         return {

@@ -43,7 +43,7 @@ from bulkhead.node.database_restore.place import (
     KINDS,
     NO_BACKUP,
     Place,
-    Wish,
+    RestoreOrder,
     make_directories,
 )
 from bulkhead.node.database_restore.reconcile import reconcile
@@ -65,15 +65,15 @@ EXPECTED = (
 SIMPLE = ("look", "source", "survey", "archive", "finish-stop", "discard", "forget", "may-bootstrap", "adopt")
 
 
-def begin(place: Place, wish: Wish) -> int:
+def begin(place: Place, order: RestoreOrder) -> int:
     """Starts the restore, or continues the same one."""
-    if place.wish() == wish and (_is_active(place) or place.state().get("phase") == "recovered"):
+    if place.order() == order and (_is_active(place) or place.state().get("phase") == "recovered"):
         return 0
-    options = [f"--{name}={value}" for name, value in vars(wish).items() if name != "fence"]
-    return start(place, "run", place.kind, *options, *(["--fence"] if wish.fence else []))
+    options = [f"--{name}={value}" for name, value in vars(order).items() if name != "fence"]
+    return start(place, "run", place.kind, *options, *(["--fence"] if order.fence else []))
 
 
-def start(place: Place, *words: str) -> int:
+def start(place: Place, *arguments: str) -> int:
     """Calls this program in a separate systemd unit, as PostgreSQL's user."""
     if _is_active(place):
         print(f"another restore is running on this host: {place.unit}", file=sys.stderr)
@@ -81,24 +81,24 @@ def start(place: Place, *words: str) -> int:
     low_priority = [] if place.kind == CLUSTER else ["CPUWeight=20", "IOWeight=20"]
     properties = ["KillMode=mixed", "TimeoutStopSec=120", "WorkingDirectory=/", *low_priority]
     options = [f"--unit={place.unit}", f"--uid={USER}", *(f"--property={setting}" for setting in properties)]
-    subprocess.run(["systemd-run", "--quiet", "--collect", *options, PROGRAM, *words], check=True)
+    subprocess.run(["systemd-run", "--quiet", "--collect", *options, PROGRAM, *arguments], check=True)
     return 0
 
 
-def run(place: Place, wish: Wish) -> int:
+def run(place: Place, order: RestoreOrder) -> int:
     """Runs the restore inside its systemd unit. Returns the exit code."""
     make_directories(place)
-    place.write_wish(wish)
+    place.write_order(order)
     try:
-        with _recovered(place, wish) as (server, result):
+        with _recovered(place, order) as (server, result):
             if place.kind == COPY:
                 place.note(phase="recovered", **result)
                 server.serve()
                 return 0
-            if wish.backup != NO_BACKUP:
+            if order.backup != NO_BACKUP:
                 result |= reconcile(place)
         recovery.remove_recovery_settings(place)
-        _join_archive(place, wish)
+        _join_archive(place, order)
         place.note(phase="recovered", **result)
     except EXPECTED as error:
         place.note(phase="failed", error=str(error))
@@ -108,41 +108,41 @@ def run(place: Place, wish: Wish) -> int:
 
 
 @contextmanager
-def _recovered(place: Place, wish: Wish) -> Iterator[tuple[recovery.Server, dict[str, Any]]]:
+def _recovered(place: Place, order: RestoreOrder) -> Iterator[tuple[recovery.Server, dict[str, Any]]]:
     """PostgreSQL at the target time, and what its log says about the recovery."""
-    if wish.backup != NO_BACKUP:
+    if order.backup != NO_BACKUP:
         place.note(phase="copying", percent=0)
-        recovery.restore(place, wish)
-    recovery.write_settings(place, wish)
+        recovery.restore(place, order)
+    recovery.write_settings(place, order)
     place.note(phase="recovering")
     with recovery.Server(place) as server:
         try:
-            result = server.recover(wish.target)
+            result = server.recover(order.target)
         except recovery.ArchiveEndsError as error:
-            if not _is_at_end(place, wish):
+            if not _is_at_end(place, order):
                 raise
             last = {"last_commit": error.last_commit} if error.last_commit else {}
         else:
             yield server, result
             return
     # Nothing was committed between the target time and the end of its timeline.
-    recovery.write_settings(place, dataclasses.replace(wish, target=recovery.END))
+    recovery.write_settings(place, dataclasses.replace(order, target=recovery.END))
     with recovery.Server(place) as server:
         yield server, {**last, **server.recover(recovery.END)}
 
 
-def _is_at_end(place: Place, wish: Wish) -> bool:
+def _is_at_end(place: Place, order: RestoreOrder) -> bool:
     """Whether recovery has read all WAL of the target time, and did not stop at a gap or an error."""
-    at = datetime.fromisoformat(wish.target).timestamp()
+    at = datetime.fromisoformat(order.target).timestamp()
     source = catalog.Catalog.read(place.stanza).source(at)
     read = number_of(place.state().get("segment", "")) or 0
     return source is not None and source.reaches(at) and read >= source.last_segment
 
 
-def _join_archive(place: Place, wish: Wish) -> None:
+def _join_archive(place: Place, order: RestoreOrder) -> None:
     """The new timeline's history must be in the repository, or a later recovery takes the same number."""
     system_id = host.system_id(place)
-    catalog.take_over(place.stanza, place.data, system_id, fence=wish.fence)
+    catalog.take_over(place.stanza, place.data, system_id, fence=order.fence)
     try:
         catalog.send_waiting(place.stanza, place.data, system_id)
     except BackupError as error:  # PostgreSQL archives it when the repository has room again
@@ -151,30 +151,30 @@ def _join_archive(place: Place, wish: Wish) -> None:
 
 def run_drill(place: Place, id: str, marker_seconds: int) -> int:
     """Restores, checks, deletes the copy and publishes the result."""
-    started, size, wish, error = time.time(), 0, None, ""
+    started, size, order, error = time.time(), 0, None, ""
     shutil.rmtree(place.work, ignore_errors=True)
     make_directories(place)
     try:
-        wish = drill.choose(place, id)
-        place.write_wish(wish)
-        with _recovered(place, wish):
+        order = drill.choose(place, id)
+        place.write_order(order)
+        with _recovered(place, order):
             place.note(phase="checking")
-            drill.check(place, wish, marker_seconds)
+            drill.check(place, order, marker_seconds)
             size = host.size_of(place.data)
     except EXPECTED as problem:
         error = str(problem)
         print(error, file=sys.stderr)
     shutil.rmtree(place.data, ignore_errors=True)
-    drill.publish(started, size, wish, error)
-    if wish is None:
-        place.write_wish(Wish(id, "", "", ""))
+    drill.publish(started, size, order, error)
+    if order is None:
+        place.write_order(RestoreOrder(id, "", "", ""))
     place.note(phase="failed" if error else "recovered", error=error)
     return 1 if error else 0
 
 
 def status(place: Place) -> dict[str, Any]:
-    wish = place.wish()
-    return {"wish": vars(wish) if wish else None, "active": _is_active(place), **place.state()}
+    order = place.order()
+    return {"wish": vars(order) if order else None, "active": _is_active(place), **place.state()}
 
 
 def remove(place: Place) -> None:
@@ -222,8 +222,10 @@ def main(arguments: list[str]) -> int:
         return run_drill(place, options.id, options.marker_seconds)
     place = Place.of(options.kind)
     if options.action in ("begin", "run"):
-        wish = Wish(**{field.name: getattr(options, field.name) for field in dataclasses.fields(Wish)})
-        return (begin if options.action == "begin" else run)(place, wish)
+        order = RestoreOrder(
+            **{field.name: getattr(options, field.name) for field in dataclasses.fields(RestoreOrder)}
+        )
+        return (begin if options.action == "begin" else run)(place, order)
     if options.action == "remove":
         remove(place)
         return 0
@@ -247,7 +249,7 @@ def _simple(options: argparse.Namespace) -> int:
     try:
         match options.action:
             case "look":
-                print(json.dumps(host.look(place)))
+                print(json.dumps(host.inspect(place)))
             case "source":
                 is_end = options.target == recovery.END
                 at = None if is_end else datetime.fromisoformat(options.target).timestamp()

@@ -11,7 +11,6 @@ import json
 import os
 import random
 import shutil
-import subprocess
 import time
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
@@ -22,10 +21,11 @@ from typing import Any
 from bulkhead.node.database_restore import host
 from bulkhead.node.database_restore.catalog import Catalog
 from bulkhead.node.database_restore.host import HostError, psql
-from bulkhead.node.database_restore.place import CLUSTER, SETTINGS, WORK, Place, Wish
+from bulkhead.node.database_restore.place import CLUSTER, SETTINGS, WORK, Place, RestoreOrder
 from bulkhead.node.files import replace
 from bulkhead.node.postgres_backup.repository import configured
 from bulkhead.node.postgres_backup.timelines import History, position_of, timeline_of
+from bulkhead.node.processes import capture
 
 # {"proven": the last good drill, "failed": the one after it, or null, "repositories": {name: the end of its
 # last good drill}}. A drill is {"at", "seconds", "bytes", "target", "error"}; `at` is the Unix time when it
@@ -42,7 +42,7 @@ CHECK_SECONDS, CHECK_BYTES_PER_SECOND = 6 * 3600, 10e6
 Backup = Mapping[str, Any]  # an entry of `pgbackrest info --output=json`
 
 
-def choose(place: Place, id: str) -> Wish:
+def choose(place: Place, id: str) -> RestoreOrder:
     """A random second since the last backup. Raises HostError if a drill is impossible."""
     member = Place(CLUSTER, place.patroni)
     catalog = Catalog.read(place.stanza)
@@ -62,7 +62,7 @@ def choose(place: Place, id: str) -> Wish:
         place.note(phase="waiting")
         time.sleep(wait)  # a standby cannot see what the primary has archived
     target = datetime.fromtimestamp(int(at), UTC).strftime("%Y-%m-%d %H:%M:%S+00")
-    return Wish(id, target, backup["label"], "latest", repository.number)
+    return RestoreOrder(id, target, backup["label"], "latest", repository.number)
 
 
 def target_of(backups: Sequence[Backup], wal: Path, now: float) -> tuple[Backup, float]:
@@ -85,59 +85,51 @@ def is_undone(backup: Backup, wal: Path) -> bool:
 
 def is_mine(place: Place) -> bool:
     """Whether this host runs the scheduled drill. One standby does, or a member without standbys."""
-    result = subprocess.run(
-        ["patronictl", "--config-file", str(SETTINGS), "list", "--format=json"],
-        capture_output=True,
-        text=True,
-        check=True,
-        timeout=60,
+    result = capture(
+        ["patronictl", "--config-file", str(SETTINGS), "list", "--format=json"], check=True, timeout=60
     )
     members = json.loads(result.stdout)
     standbys = sorted(member["Member"] for member in members if member["State"] == "streaming")
     return bool(place.patroni["name"] == (standbys or [members[0]["Member"]])[-1])
 
 
-def check(place: Place, wish: Wish, marker_seconds: int) -> None:
+def check(place: Place, order: RestoreOrder, marker_seconds: int) -> None:
     """Raises HostError if the restored database is not what it was at the target time."""
-    target = datetime.fromisoformat(wish.target).timestamp()
+    target = datetime.fromisoformat(order.target).timestamp()
     marked = float(psql(place, place.socket, MARK) or 0)
     # A failover takes up to half a minute, and the timer may wait for a busy host.
     oldest = target - 3 * marker_seconds
     if not oldest <= marked <= target:
         marker_time = datetime.fromtimestamp(marked, UTC)
         raise HostError(
-            f"restored to {wish.target}, but its marker is from {marker_time:%Y-%m-%d %H:%M:%S} UTC"
+            f"restored to {order.target}, but its marker is from {marker_time:%Y-%m-%d %H:%M:%S} UTC"
         )
-    result = subprocess.run(
-        [
+    result = capture([
             str(place.programs / "pg_amcheck"), f"--host={place.socket}", "--all", "--install-missing",
             "--no-strict-names", f"--jobs={max(1, len(os.sched_getaffinity(0)) // 2)}",
-        ],
-        capture_output=True, text=True, check=False,
-        timeout=CHECK_SECONDS + host.size_of(place.data) / CHECK_BYTES_PER_SECOND,
-    )  # fmt: skip
+        ], timeout=CHECK_SECONDS + host.size_of(place.data) / CHECK_BYTES_PER_SECOND)  # fmt: skip
     if result.returncode:
         lines = (result.stdout + result.stderr).strip().splitlines()
         raise HostError(f"pg_amcheck: {lines[0] if lines else result.returncode}")
 
 
-def publish(began: float, size: int, wish: Wish | None, error: str = "") -> None:
+def publish(began: float, size: int, order: RestoreOrder | None, error: str = "") -> None:
     """Keeps the last good result beside a later failure."""
     before = _results()
     result = {
         "at": round(time.time()),
         "seconds": round(time.time() - began),
         "bytes": size,
-        "target": wish.target if wish else "",
+        "target": order.target if order else "",
         "error": error,
     }
     outcome = {"proven": before["proven"], "failed": result} if error else {"proven": result, "failed": None}
     repositories = before.get("repositories", {})
-    if wish and not error:
+    if order and not error:
         repositories |= {
             repository.name: result["at"]
             for repository in configured("")
-            if repository.number == wish.repository
+            if repository.number == order.repository
         }
     replace(RESULT, json.dumps({**outcome, "repositories": repositories}))
 

@@ -16,6 +16,7 @@ from bulkhead.node.database_restore.place import Place
 from bulkhead.node.postgres_backup import repository
 from bulkhead.node.postgres_backup.archive import Segments, complete, send_histories
 from bulkhead.node.postgres_backup.repository import BackupError
+from bulkhead.node.processes import capture
 
 SETTINGS = repository.SETTINGS
 AS_POSTGRES = ("runuser", "-u", "postgres", "--")
@@ -36,7 +37,7 @@ class HostError(Exception):
     """The message is for operators."""
 
 
-def look(place: Place) -> dict[str, Any]:
+def inspect(place: Place) -> dict[str, Any]:
     data = place.data
     exists = data.exists()
     catalog = Catalog.read(place.stanza)
@@ -56,7 +57,7 @@ def look(place: Place) -> dict[str, Any]:
 
 
 def size_of(data: Path) -> int:
-    result = subprocess.run(["du", "-s", "--block-size=1", data], capture_output=True, text=True, check=False)
+    result = capture(["du", "-s", "--block-size=1", data])
     return int(result.stdout.split()[0]) if result.stdout else 0
 
 
@@ -64,7 +65,7 @@ def control(place: Place) -> dict[str, str]:
     """The output of pg_controldata. Empty without data."""
     command = [str(place.programs / "pg_controldata"), f"--pgdata={place.data}"]
     environment = {"LC_ALL": "C", "TZ": "UTC"}
-    output = subprocess.run(command, env=environment, capture_output=True, text=True, check=False).stdout
+    output = capture(command, env=environment).stdout
     return dict(re.findall(r"^(.+?): +(.+)$", output, re.MULTILINE))
 
 
@@ -148,7 +149,7 @@ def discard(place: Place, *, force: bool = False) -> None:
 def _run(*command: str) -> subprocess.CompletedProcess[str]:
     """Runs a command as PostgreSQL's user, even if the caller is root."""
     full_command = command if os.getuid() else (*AS_POSTGRES, *command)
-    return subprocess.run(full_command, cwd="/", capture_output=True, text=True, timeout=SECONDS, check=False)
+    return capture(full_command, cwd="/", timeout=SECONDS)
 
 
 def _reason(result: subprocess.CompletedProcess[str]) -> str:

@@ -23,7 +23,7 @@ NO_BACKUP = "none"  # as a backup: recover the data that the member has
 
 
 @dataclass(frozen=True)
-class Wish:
+class RestoreOrder:
     """A restore request. `id` identifies the operation, so that a repeated request resumes it."""
 
     id: str
@@ -73,9 +73,9 @@ class Place:
     def preloaded(self) -> str:
         return str(self.patroni["postgresql"]["parameters"].get("shared_preload_libraries", ""))
 
-    def wish(self) -> Wish | None:
+    def order(self) -> RestoreOrder | None:
         try:
-            return Wish(**json.loads((self.work / "wish.json").read_text()))
+            return RestoreOrder(**json.loads((self.work / "wish.json").read_text()))
         except FileNotFoundError:
             return None
 
@@ -90,9 +90,9 @@ class Place:
         """Updates the state that `status` shows."""
         replace(self.work / "state.json", json.dumps({**self.state(), **changes}))
 
-    def write_wish(self, wish: Wish) -> None:
+    def write_order(self, order: RestoreOrder) -> None:
         (self.work / "state.json").unlink(missing_ok=True)
-        replace(self.work / "wish.json", json.dumps(vars(wish)))
+        replace(self.work / "wish.json", json.dumps(vars(order)))
 
 
 def make_directories(place: Place) -> None:

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from bulkhead.node.database_restore import host
-from bulkhead.node.database_restore.place import CLUSTER, Place, Wish
+from bulkhead.node.database_restore.place import CLUSTER, Place, RestoreOrder
 from bulkhead.node.files import replace
 
 PERCENT = re.compile(r"restore file .*, ([\d.]+)%\)")
@@ -53,14 +53,14 @@ class ArchiveEndsError(RestoreError):
         self.last_commit = last_commit
 
 
-def restore(place: Place, wish: Wish) -> None:
+def restore(place: Place, order: RestoreOrder) -> None:
     """Restores the backup's files. Unchanged files are kept, so a repeated restore is fast."""
     _remove_dead_pid(place)
-    until = ["--type=time", f"--target={wish.target}", "--target-action=promote"]
+    until = ["--type=time", f"--target={order.target}", "--target-action=promote"]
     command = [
-        "pgbackrest", f"--stanza={place.stanza}", f"--pg1-path={place.data}", f"--set={wish.backup}",
-        *_repository(wish), "--delta", *([] if wish.target == END else until),
-        f"--target-timeline={wish.timeline}", f"--recovery-option=restore_command={_fetch(place, wish)}",
+        "pgbackrest", f"--stanza={place.stanza}", f"--pg1-path={place.data}", f"--set={order.backup}",
+        *_repository(order), "--delta", *([] if order.target == END else until),
+        f"--target-timeline={order.timeline}", f"--recovery-option=restore_command={_fetch(place, order)}",
         "--log-level-console=detail", "--log-level-stderr=off",
     ]  # fmt: skip
     if place.kind == CLUSTER:
@@ -88,16 +88,16 @@ def restore(place: Place, wish: Wish) -> None:
         raise RestoreError("pgbackrest: " + (" ".join(errors)[:600] or f"exit code {process.returncode}"))
 
 
-def _repository(wish: Wish) -> list[str]:
-    return [f"--repo={wish.repository}"] if wish.repository > 0 else []
+def _repository(order: RestoreOrder) -> list[str]:
+    return [f"--repo={order.repository}"] if order.repository > 0 else []
 
 
-def _fetch(place: Place, wish: Wish) -> str:
+def _fetch(place: Place, order: RestoreOrder) -> str:
     """PostgreSQL's restore_command. It fetches ahead, and shares no directory with the live member."""
-    if wish.repository < 0:
+    if order.repository < 0:
         return "false"
     paths = f"--pg1-path={place.data} --spool-path={place.work}/spool --lock-path={place.work}/lock"
-    options = " ".join([f"--stanza={place.stanza}", *_repository(wish), paths])
+    options = " ".join([f"--stanza={place.stanza}", *_repository(order), paths])
     return f'pgbackrest {options} --archive-async archive-get %f "%p"'
 
 
@@ -108,7 +108,7 @@ def _remove_dead_pid(place: Place) -> None:
     (place.data / "postmaster.pid").unlink(missing_ok=True)
 
 
-def write_settings(place: Place, wish: Wish) -> None:
+def write_settings(place: Place, order: RestoreOrder) -> None:
     control = host.control(place)
     if not control:
         raise RestoreError(f"there is no data in {place.data}")
@@ -138,9 +138,9 @@ def write_settings(place: Place, wish: Wish) -> None:
     if place.kind == CLUSTER:
         # Without a command, WAL is only marked for the archive. See catalog.send_waiting().
         settings["archive_mode"] = "on"
-    if wish.target == END:
+    if order.target == END:
         remove_recovery_settings(place)
-        settings |= {"restore_command": _fetch(place, wish), "recovery_target_timeline": wish.timeline}
+        settings |= {"restore_command": _fetch(place, order), "recovery_target_timeline": order.timeline}
         (place.data / "standby.signal").unlink(missing_ok=True)
         (place.data / "recovery.signal").touch()
     lines = [f"{name} = '{value}'\n" for name, value in settings.items()]

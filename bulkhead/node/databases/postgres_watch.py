@@ -33,6 +33,7 @@ import yaml
 from bulkhead.node.databases.wal_guard import MEGABYTE, WalGuard
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode
 from bulkhead.node.files import replace
+from bulkhead.node.processes import capture
 
 SETTINGS = Path("/etc/patroni/config.yml")
 STATE = Path(os.environ.get("RUNTIME_DIRECTORY", "/run/postgres-watch")) / "state.json"
@@ -40,7 +41,7 @@ WAL_STATE = STATE.with_name("wal.json")
 # The member's restore_command reads the archive only while this exists. Otherwise an unreachable repository
 # would delay each promotion.
 FROM_ARCHIVE = STATE.with_name("from-archive")
-LOOK_SECONDS = 5
+POLL_SECONDS = 5
 ANSWER_SECONDS = 5
 # A standby requests WAL every 5 s. An older error may refer to a previous primary.
 FRESH_SECONDS = 20
@@ -139,7 +140,7 @@ class Patroni:
         """How far this member's data and WAL go, whether PostgreSQL responds or not."""
         paths = self.settings["postgresql"]
         command = [f"{paths['bin_dir']}/pg_controldata", "-D", paths["data_dir"]]
-        output = subprocess.run(command, env={"LC_ALL": "C"}, capture_output=True, text=True, check=True)
+        output = capture(command, env={"LC_ALL": "C"}, check=True)
         control = dict(re.findall(r"^(.+?): +(.+)$", output.stdout, re.MULTILINE))
         received = member.get("xlog", {}).get("received_location") or 0
         recovered = place(control["Minimum recovery ending location"])
@@ -171,7 +172,7 @@ def last_error() -> str:
     """PostgreSQL's latest fatal error in the journal."""
     command = ["journalctl", "--quiet", "--output=cat", "--unit=patroni.service"]
     search = [f"--since=-{FRESH_SECONDS}s", f"--grep={ERROR}"]
-    output = subprocess.run([*command, *search], capture_output=True, text=True, check=False).stdout
+    output = capture([*command, *search]).stdout
     lines = [line for line in output.splitlines() if ADMINISTRATOR not in line]
     return re.split(r"(?:FATAL|PANIC|ERROR): +", lines[-1])[-1] if lines else ""
 
@@ -198,7 +199,7 @@ class Watch:
         self._lock: Any = None  # a session on the primary, which closes if this program or its host dies
         self._settled_at = 0.0
 
-    def look(self, patroni: Patroni) -> dict[str, Any]:
+    def inspect(self, patroni: Patroni) -> dict[str, Any]:
         """Returns the facts that Patroni does not report. Starts a clone if this member needs one."""
         member, cluster = patroni.ask("/patroni"), patroni.ask("/cluster")
         leader = next((peer for peer in cluster["members"] if peer["role"] == "leader"), None)
@@ -279,8 +280,8 @@ def main(_arguments: list[str]) -> NoReturn:
         try:
             settings = yaml.safe_load(SETTINGS.read_text())
             guard_wal(guard, Path(settings["postgresql"]["data_dir"], "pg_wal"))
-            facts = watch.look(Patroni(settings))
+            facts = watch.inspect(Patroni(settings))
         except EXPECTED as error:
             facts = {"unknown": f"{type(error).__name__}: {error}"}
         replace(STATE, json.dumps(facts))
-        time.sleep(LOOK_SECONDS)  # polling interval
+        time.sleep(POLL_SECONDS)  # polling interval

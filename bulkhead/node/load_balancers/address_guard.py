@@ -345,7 +345,7 @@ class Network:
         self.socket = socket.socket(family_of(settings["address"]), socket.SOCK_DGRAM)
         self.socket.bind((settings["address"], self.port))
 
-    def tell(self, owns: dict[str, float], claims: dict[str, Any] | None = None) -> None:
+    def announce(self, owns: dict[str, float], claims: dict[str, Any] | None = None) -> None:
         message = json.dumps({"node": self.node, "owns": owns, "claims": claims or {}}).encode()
         for address in self.names:
             with contextlib.suppress(OSError):  # an unreachable host is noticed by its silence
@@ -435,7 +435,7 @@ def main(arguments: list[str]) -> int:
             given_up = to_release
             if reports:
                 reports.send(guard.owners())
-            network.tell(guard.claim(now()), guard.testimony(now()))
+            network.announce(guard.claim(now()), guard.testimony(now()))
             network.listen(guard, TICK_SECONDS)
     except SystemExit:
         # A restart follows a deliberate stop, and on a busy host it takes longer than an address's lifetime.

@@ -21,8 +21,8 @@ class CloudAddress:
     route_tables: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, found: Mapping[str, Any]) -> CloudAddress:
-        return cls(**{**found, "route_tables": tuple(found.get("route_tables", ()))})
+    def of(cls, data: Mapping[str, Any]) -> CloudAddress:
+        return cls(**{**data, "route_tables": tuple(data.get("route_tables", ()))})
 
 
 class CloudError(Exception):

@@ -32,7 +32,7 @@ from bulkhead.node.owners import REPORTS, Owners
 
 STATE = REPORTS.with_name("state.json")
 
-LOOK_SECONDS = 5.0  # how often the owner polls the cloud
+OWNER_POLL_SECONDS = 5.0  # how often the owner polls the cloud
 # A standby polls too: its connection and its credentials are then ready for a takeover.
 STANDBY_SECONDS = 30.0
 CONFIRM_SECONDS = 1.0  # after a call: the API may return the old state for a moment
@@ -103,7 +103,7 @@ class Keeper:
             self.contest_until = now + self.grown(CONTEST_SECONDS, self.contests, LONGEST_CONTEST_SECONDS)
         self.confirmed = self.owner and place == self.interface
         self.place = place
-        self.look_at = now + (LOOK_SECONDS if self.owner else STANDBY_SECONDS)
+        self.look_at = now + (OWNER_POLL_SECONDS if self.owner else STANDBY_SECONDS)
 
     def took(self, now: float) -> None:
         self.succeeded()

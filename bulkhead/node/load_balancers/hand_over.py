@@ -30,6 +30,7 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.node.errors import Refusal
+from bulkhead.node.processes import capture
 
 RULES = Path("/etc/keepalived/hand-over.nft")
 PEERS = Path("/etc/keepalived/hand-over.json")
@@ -68,9 +69,7 @@ NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 
 def run(*command: str, given: str | None = None, check: bool = True) -> str:
-    result = subprocess.run(
-        command, input=given, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=False
-    )
+    result = capture(command, input=given, timeout=COMMAND_SECONDS)
     if check and result.returncode:
         lines = result.stderr.strip().splitlines() or [f"code {result.returncode}"]
         raise Refusal(f"{' '.join(command)}: {lines[0]}")
@@ -358,7 +357,7 @@ def connections() -> dict[str, dict[str, int]]:
     return counts
 
 
-def own_words() -> dict[str, str]:
+def own_identifiers() -> dict[str, str]:
     """Placeholders for host names and addresses, this host's first. Only these differ between load balancers
     with the same configuration."""
     members = json.loads(MEMBERS.read_text())
@@ -424,18 +423,18 @@ def report() -> dict[str, Any]:
         "kept": kept(),
         "carried": carried(),
         "connections": connections(),
-        "configuration": digests(own_words()),
+        "configuration": digests(own_identifiers()),
         "certificates": certificates(),
         "worker_seconds": worker_seconds(),
         "free": {path: usage.free / usage.total for path, usage in disk.items()},
     }
 
 
-def tell() -> None:
+def print_state() -> None:
     print(json.dumps(report()))
 
 
-def tell_connections() -> None:
+def print_connections() -> None:
     print(json.dumps(connections()))
 
 
@@ -463,8 +462,8 @@ def a_name(text: str) -> str:
 
 COMMANDS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "lay": (lay, ()),
-    "tell": (tell, ()),
-    "connections": (tell_connections, ()),
+    "tell": (print_state, ()),
+    "connections": (print_connections, ()),
     "keep": (keep, (an_address, some_seconds)),
     "carry": (carry, (an_address, an_address, some_seconds)),
     "hold": (hold, (a_name, some_seconds)),

@@ -11,7 +11,6 @@ import argparse
 import json
 import socket
 import ssl
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Collection, Iterable
@@ -32,6 +31,7 @@ from bulkhead.node.load_balancers.haproxy_socket import (
     parse,
     read_all,
 )
+from bulkhead.node.processes import capture
 
 SETTINGS = Path("/etc/haproxy/bulkhead.json")
 CONFIGURATION = Path("/etc/haproxy/haproxy.cfg")
@@ -294,9 +294,7 @@ def wait_while_starting(seconds: float = 10) -> State:
         try:
             return parse(ask(ADMIN_SOCKET, "show servers state"))
         except NotRunningError:
-            unit = subprocess.run(
-                ["systemctl", "is-active", "haproxy"], capture_output=True, text=True, check=False
-            ).stdout.strip()
+            unit = capture(["systemctl", "is-active", "haproxy"]).stdout.strip()
             if unit in ("inactive", "failed") or time.monotonic() > deadline:
                 raise
             time.sleep(0.1)

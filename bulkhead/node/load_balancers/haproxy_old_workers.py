@@ -25,7 +25,7 @@ from bulkhead.node.load_balancers.haproxy_socket import (
 )
 
 SETTINGS = Path("/etc/haproxy/bulkhead.json")
-SECONDS_BETWEEN_LOOKS = 0.5
+POLL_SECONDS = 0.5
 
 
 def old_workers(processes: str) -> list[str]:
@@ -79,5 +79,5 @@ def main(_arguments: list[str]) -> int:
         except NotRunningError as error:
             print(f"{error}. No sessions are left to close.")
             return 0
-        time.sleep(SECONDS_BETWEEN_LOOKS)  # polling interval
+        time.sleep(POLL_SECONDS)  # polling interval
     return 0

@@ -10,9 +10,10 @@ from __future__ import annotations
 import json
 import os
 import signal
-import subprocess
 import time
 from pathlib import Path
+
+from bulkhead.node.processes import capture
 
 KEEPALIVED = "/usr/sbin/keepalived"  # not every user has its directory on PATH
 ROOM = Path("/run/keepalived")
@@ -26,7 +27,7 @@ def states(deadline: float) -> dict[str, str]:
     """Signals keepalived, which dumps its state to a file."""
     dump = ROOM / "keepalived.json"
     dump.unlink(missing_ok=True)
-    number = subprocess.run([KEEPALIVED, "--signum=JSON"], capture_output=True, text=True, check=True)
+    number = capture([KEEPALIVED, "--signum=JSON"], check=True)
     os.kill(int(Path("/run/keepalived.pid").read_text()), int(number.stdout))
     while time.monotonic() < deadline:
         try:

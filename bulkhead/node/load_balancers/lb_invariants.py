@@ -10,7 +10,6 @@ import hashlib
 import ipaddress
 import json
 import socket
-import subprocess
 import sys
 import time
 from collections.abc import Mapping
@@ -21,6 +20,7 @@ from bulkhead.node.files import replace
 from bulkhead.node.load_balancers.arp import PROTOCOL, REPLY, hardware_address, request
 from bulkhead.node.load_balancers.cloud_addresses import STATE
 from bulkhead.node.load_balancers.hand_over import report as report_of_host
+from bulkhead.node.processes import capture
 
 SETTINGS = Path("/etc/keepalived/address-guard.json")
 USERS = "users.cfg"
@@ -30,12 +30,8 @@ TRIES, TRY_SECONDS = 3, 0.2
 
 
 def own_addresses(interface: str) -> set[str]:
-    output = subprocess.run(
-        ["ip", "-json", "address", "show", "dev", interface],
-        capture_output=True,
-        text=True,
-        timeout=COMMAND_SECONDS,
-        check=True,
+    output = capture(
+        ["ip", "-json", "address", "show", "dev", interface], timeout=COMMAND_SECONDS, check=True
     ).stdout
     return {entry["local"] for link in json.loads(output) for entry in link.get("addr_info", [])}
 

@@ -12,11 +12,15 @@ from typing import Any
 
 from bulkhead.node.application import health, task_metrics
 from bulkhead.node.application.process import RUNS
+from bulkhead.node.brokers.login import broker_login
+from bulkhead.node.caches.login import cache_login
+from bulkhead.node.databases.login import database_login
 from bulkhead.node.metrics.gauges import Sample, gauge
-from bulkhead.node.probes import logins as login_probes
-from bulkhead.node.probes import node
+from bulkhead.node.probing import PKI, Settings
 from bulkhead.node.release import host
 from bulkhead.node.release.listing import listing
+
+LOGINS = {login.__name__: login for login in (database_login, broker_login, cache_login)}
 
 RUNNING = "active/running"
 # Status messages to systemd (docs/workers.md).
@@ -29,7 +33,7 @@ def pools(settings: Mapping[str, Mapping[str, Any]]) -> Iterator[Sample]:
         yield gauge("pool_min_healthy", pool.get("min_healthy", 1), pool=name)
 
 
-def release(settings: node.Settings) -> Iterator[Sample]:
+def release(settings: Settings) -> Iterator[Sample]:
     this_host = host.load()
     report = listing(this_host)
     yield gauge("release_info", 1, release=report["current"] or "")
@@ -64,22 +68,22 @@ def _timers(timers: Mapping[str, Any], this_host: str) -> Iterator[Sample]:
         yield gauge("timer_interrupted", is_unfinished and not timer["runs"], timer=name)
 
 
-def logins(settings: node.Settings) -> Iterator[Sample]:
+def logins(settings: Settings) -> Iterator[Sample]:
     """The probes read the application's settings on every run, so they follow a rotation."""
     for probe in settings["probes"]:
-        reason = getattr(login_probes, probe)(settings)
+        reason = LOGINS[probe](settings)
         yield gauge("login_refused", reason is not None, service=probe.removesuffix("_login"))
 
 
-def tasks(settings: node.Settings) -> str:
+def tasks(settings: Settings) -> str:
     return task_metrics.exposition(settings["group"])
 
 
-def endpoints(settings: node.Settings) -> Iterator[Sample]:
+def endpoints(settings: Settings) -> Iterator[Sample]:
     """Requests the readiness path through every public address, as `bulkhead status` does."""
     # The directory, because the system's bundle takes longer to load than the requests.
     context = ssl.create_default_context(
-        cafile=node.PKI + "ca.crt",
+        cafile=PKI + "ca.crt",
         capath=ssl.get_default_verify_paths().capath,
         cadata=settings.get("ca_certificate") or None,
     )
@@ -105,7 +109,7 @@ def endpoints(settings: node.Settings) -> Iterator[Sample]:
         yield from (gauge(sample.name, sample.value, name="public") for sample in (is_up, seconds))
 
 
-def _responds(address: str, context: ssl.SSLContext, settings: node.Settings) -> bool:
+def _responds(address: str, context: ssl.SSLContext, settings: Settings) -> bool:
     name = settings["public_name"] or address
     headers = {"Host": health.host_header(name), "User-Agent": "bulkhead-metrics"}
     connection = http.client.HTTPConnection(name)

@@ -6,17 +6,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from bulkhead.node.application import probe as application_probe
+from bulkhead.node.databases import probe
 from bulkhead.node.metrics.gauges import Sample, gauge
 from bulkhead.node.probes import node
+from bulkhead.node.probing import Settings
 
 REPOSITORY = "/var/lib/pgbackrest"
 
 
-def database(settings: node.Settings) -> Iterator[Sample]:
+def database(settings: Settings) -> Iterator[Sample]:
     yield gauge("backup_enabled", settings["enabled"])
     if not settings["enabled"]:
         return
-    files = node.backups(settings)
+    files = probe.backups(settings)
     state, drill = files["state"] or {}, files["drill"] or {}
     yield gauge("restore_drill_success_timestamp_seconds", _time(drill.get("proven")))
     yield gauge("restore_drill_failure_timestamp_seconds", _time(drill.get("failed")))
@@ -42,13 +45,13 @@ def _repository(name: str, repository: Mapping[str, Any]) -> Iterator[Sample]:
         yield gauge("wal_archived_timestamp_seconds", repository["archived"], repository=name)
 
 
-def space(settings: node.Settings) -> Iterator[Sample]:
+def space(settings: Settings) -> Iterator[Sample]:
     yield gauge("backup_free_bytes", node.usage(REPOSITORY)["space"]["free"], repository=settings["host"])
 
 
-def volumes(settings: node.Settings) -> Iterator[Sample]:
+def volumes(settings: Settings) -> Iterator[Sample]:
     """Takes volumes and repositories from the settings, because the state outlives removed ones."""
-    states = node.volume_backups(settings) or {}
+    states = application_probe.volume_backups(settings) or {}
     for volume in settings["volumes"]:
         state = states.get(volume, {})
         yield gauge("volume_drill_success_timestamp_seconds", _time(state.get("proven")), volume=volume)

@@ -17,7 +17,7 @@ from typing import Any
 from bulkhead.node.files import replace
 from bulkhead.node.metrics import application, backups, hosts, operations, queues, volumes
 from bulkhead.node.metrics.gauges import Sample, gauge, render
-from bulkhead.node.probes import node
+from bulkhead.node.probing import LIMIT
 
 ROUND_SECONDS = 15
 WAIT_SECONDS = 3  # the result of a slower collector is written in the next round
@@ -129,7 +129,7 @@ def main(arguments: list[str]) -> int:
     if len(arguments) != 2:
         print(__doc__, file=sys.stderr)
         return 2
-    node.LIMIT_SECONDS = PROBE_SECONDS
+    LIMIT.seconds = PROBE_SECONDS
     collectors = enabled(json.loads(Path(arguments[0]).read_text()))
     while True:
         started = time.monotonic()

@@ -7,19 +7,20 @@ import glob
 import ipaddress
 import json
 import ssl
-import subprocess
 from collections.abc import Iterator
 
 from bulkhead.node.caches.valkey import StoppedError, Valkey
 from bulkhead.node.caches.valkey_member import SETTINGS as VALKEY_SETTINGS
-from bulkhead.node.load_balancers import hand_over
+from bulkhead.node.load_balancers import hand_over, probe
 from bulkhead.node.metrics.gauges import Sample, gauge
 from bulkhead.node.probes import node
+from bulkhead.node.probing import Settings
+from bulkhead.node.processes import capture
 
 DATABASE_DIRECTORIES = ("/var/lib/postgresql/*/*", "/var/lib/postgresql/*/*/pg_wal")
 
 
-def units(settings: node.Settings) -> Iterator[Sample]:
+def units(settings: Settings) -> Iterator[Sample]:
     report = node.units(settings)
     for unit, state in report["services"].items():
         yield gauge("unit_active", state in ("active", "reloading"), unit=unit)
@@ -27,7 +28,7 @@ def units(settings: node.Settings) -> Iterator[Sample]:
         yield gauge("unit_failed", 1, unit=unit)
 
 
-def certificates(settings: node.Settings) -> Iterator[Sample]:
+def certificates(settings: Settings) -> Iterator[Sample]:
     """Whichever expires first of each kind. Services may still use a `.previous` file (role pki)."""
     files = {name: node.CERTIFICATE.findall(text) for name, text in node.certificates(settings).items()}
     chain = [*files["node.crt"], *files.get("node.crt.previous", ())]
@@ -43,21 +44,21 @@ def certificates(settings: node.Settings) -> Iterator[Sample]:
 def _validity(certificate: str) -> tuple[float, float]:
     """The expiry and the start. The standard library has no parser for certificates."""
     command = ["openssl", "x509", "-noout", "-enddate", "-startdate"]
-    output = subprocess.run(command, input=certificate, capture_output=True, text=True, check=True).stdout
+    output = capture(command, input=certificate, check=True).stdout
     expiry, start = (ssl.cert_time_to_seconds(line.partition("=")[2]) for line in output.splitlines())
     return expiry, start
 
 
-def acme(settings: node.Settings) -> Iterator[Sample]:
-    for name, state in node.acme(settings).items():
+def acme(settings: Settings) -> Iterator[Sample]:
+    for name, state in probe.acme(settings).items():
         yield gauge("acme_start_timestamp_seconds", state["not_before"], name=name)
         yield gauge("acme_expiry_timestamp_seconds", state["not_after"], name=name)
         yield gauge("acme_failure_timestamp_seconds", round(state["failing_since"]), name=name)
 
 
-def vips(settings: node.Settings) -> Iterator[Sample]:
-    assigned = set(map(ipaddress.ip_address, node.addresses(settings)))
-    blocked = {*node.holds(settings), *node.given_up(settings)}
+def vips(settings: Settings) -> Iterator[Sample]:
+    assigned = set(map(ipaddress.ip_address, probe.addresses(settings)))
+    blocked = {*probe.holds(settings), *probe.given_up(settings)}
     for vip in settings["addresses"]:
         name = vip["name"]
         yield gauge("vip_assigned", ipaddress.ip_interface(vip["address"]).ip in assigned, name=name)
@@ -65,17 +66,17 @@ def vips(settings: node.Settings) -> Iterator[Sample]:
         yield gauge("vip_blocked", name in blocked, name=name)
 
 
-def own_address(settings: node.Settings) -> Iterator[Sample]:
+def own_address(settings: Settings) -> Iterator[Sample]:
     """For a load balancer without VIPs. With them, lb-invariants reports the certificates."""
-    yield gauge("load_balancer_drained", node.public_drained(settings))
+    yield gauge("load_balancer_drained", probe.public_drained(settings))
     for file, days in hand_over.certificates().items():
         yield gauge("load_balancer_certificate_days", days, file=file)
 
 
-def cache(_settings: node.Settings) -> Iterator[Sample]:
+def cache(_settings: Settings) -> Iterator[Sample]:
     login = json.loads(VALKEY_SETTINGS.read_text())  # on every run, because a rotation changes it
     try:
-        info = Valkey(login["user"], login["password"]).look()
+        info = Valkey(login["user"], login["password"]).inspect()
     except StoppedError:
         return  # unit_active reports that
     yield gauge("cache_primary", info.leads)
@@ -84,6 +85,6 @@ def cache(_settings: node.Settings) -> Iterator[Sample]:
     yield gauge("cache_memory_limit_bytes", int(info.facts["maxmemory"]))
 
 
-def database_space(_settings: node.Settings) -> Iterator[Sample]:
+def database_space(_settings: Settings) -> Iterator[Sample]:
     if paths := [path for pattern in DATABASE_DIRECTORIES for path in glob.glob(pattern)]:
         yield gauge("database_free_bytes", min(node.usage(path)["space"]["free"] for path in paths))

@@ -10,9 +10,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from bulkhead.node.databases import probe
 from bulkhead.node.etcd_gateway import Gateway, decode, encode, end_of
 from bulkhead.node.metrics.gauges import Sample, gauge
-from bulkhead.node.probes import node
+from bulkhead.node.probing import LIMIT, PKI, Settings
 
 LOCK = "/bulkhead/lock"
 RECENT = 20  # operations
@@ -33,9 +34,9 @@ class Ledger:
     def __init__(self) -> None:
         self._gateway: Gateway | None = None
         self._operations: dict[int, Operation] = {}  # by the revision of their lock
-        self._next_key = node.LEDGER
+        self._next_key = probe.LEDGER
 
-    def collect(self, settings: node.Settings) -> list[Sample]:
+    def collect(self, settings: Settings) -> list[Sample]:
         # After an error the session is gone, and so is the cache: etcd may have been restored or rebuilt.
         gateway, self._gateway = self._gateway or self._connect(settings), None
         # The lock first: an operation records its end before it releases the lock.
@@ -48,12 +49,14 @@ class Ledger:
         self._gateway = gateway
         return [*self._marks(), *(self._running(locks[0]) if locks else self._interrupted())]
 
-    def _connect(self, settings: node.Settings) -> Gateway:
-        gateway = Gateway(settings["endpoint"], node.PKI + "ca.crt", node.LIMIT_SECONDS)
+    def _connect(self, settings: Settings) -> Gateway:
+        gateway = Gateway(settings["endpoint"], PKI + "ca.crt", LIMIT.seconds)
         gateway.sign_in(settings["user"], settings["password"])
-        keys = {_revision(pair): pair["key"] for pair in _entries(gateway, node.LEDGER, keys_only=True)[::-1]}
+        keys = {
+            _revision(pair): pair["key"] for pair in _entries(gateway, probe.LEDGER, keys_only=True)[::-1]
+        }
         self._operations = {}
-        self._next_key = decode(keys[sorted(keys)[-RECENT:][0]]) if keys else node.LEDGER
+        self._next_key = decode(keys[sorted(keys)[-RECENT:][0]]) if keys else probe.LEDGER
         return gateway
 
     def _marks(self) -> Iterator[Sample]:
@@ -84,7 +87,7 @@ class Ledger:
 
 def _entries(gateway: Gateway, start: str, *, keys_only: bool = False) -> list[dict[str, str]]:
     response = gateway.call(
-        "kv/range", key=encode(start), range_end=encode(end_of(node.LEDGER)), keys_only=keys_only
+        "kv/range", key=encode(start), range_end=encode(end_of(probe.LEDGER)), keys_only=keys_only
     )
     return list(response.get("kvs", []))
 

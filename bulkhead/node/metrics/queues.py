@@ -7,8 +7,9 @@ from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
+from bulkhead.node.brokers import probe
 from bulkhead.node.metrics.gauges import Sample, gauge
-from bulkhead.node.probes import node
+from bulkhead.node.probing import Settings, tls_context
 
 HISTORY = (10, 5)  # age and step of the samples to request: only the newest one is needed
 MAX_OBSERVATIONS = 2880  # a day
@@ -49,10 +50,10 @@ class Queues:
     def __init__(self) -> None:
         self._backlogs: dict[str, Backlog] = {}
 
-    def collect(self, settings: node.Settings) -> Iterator[Sample]:
-        node.tls_context.cache_clear()  # the certificate may have been renewed
+    def collect(self, settings: Settings) -> Iterator[Sample]:
+        tls_context.cache_clear()  # the certificate may have been renewed
         try:
-            queues = node.named_queues({**settings, "history": HISTORY})
+            queues = probe.named_queues({**settings, "history": HISTORY})
         except ConnectionRefusedError:
             return  # unit_active reports a stopped broker
         for queue in queues:

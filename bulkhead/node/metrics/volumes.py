@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Iterator
 
 from bulkhead.node.metrics.gauges import Sample, gauge
-from bulkhead.node.probes import node
+from bulkhead.node.probing import Settings
 
 DIRECTORY = "/srv/volumes"
 GIGABYTE = 10**9
@@ -25,7 +25,7 @@ class Volumes:
     def __init__(self) -> None:
         self._probes: dict[str, subprocess.Popen[str]] = {}
 
-    def collect(self, settings: node.Settings) -> Iterator[Sample]:
+    def collect(self, settings: Settings) -> Iterator[Sample]:
         for volume in settings["volumes"]:
             name = volume["id"]
             output = OUTPUT.search(self._probe(name, settings))
@@ -38,7 +38,7 @@ class Volumes:
             yield gauge("volume_quota_bytes", volume["quota_gigabytes"] * GIGABYTE, volume=name)
             yield gauge("volume_inodes_used_ratio", 1 - free_inodes / inodes if inodes else 0, volume=name)
 
-    def _probe(self, volume: str, settings: node.Settings) -> str:
+    def _probe(self, volume: str, settings: Settings) -> str:
         """The probe's output; empty if it hangs. Starts none while the last one still hangs."""
         if volume in self._probes and self._probes[volume].poll() is None:
             return ""

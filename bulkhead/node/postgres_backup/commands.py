@@ -31,9 +31,9 @@ from bulkhead.node.postgres_backup.repository import BackupError, Database, Repo
 DIRECTORY = Path(os.environ.get("RUNTIME_DIRECTORY", "/run/postgres-backup"))
 STATE, LOCK = DIRECTORY / "state.json", DIRECTORY / "lock"
 BEFORE_RESTORE = "before-restore"
-LOOK_SECONDS = 20
+QUERY_SECONDS = 20
 ROUND_SECONDS = 280  # with the timer, five minutes
-LOOK = """
+STATE_QUERY = """
     SELECT NOT pg_is_in_recovery(), current_setting('data_directory'),
            extract(epoch FROM min(modification)), count(*),
            (SELECT setting::int FROM pg_settings WHERE name = 'archive_timeout'),
@@ -60,7 +60,7 @@ def _cursor() -> Iterator[Any]:
         yield cursor
 
 
-class Member:
+class LocalPostgres:
     """PostgreSQL on this host."""
 
     leads = False
@@ -70,9 +70,9 @@ class Member:
     system_id = ""
     was_backed_up = False
 
-    def look(self) -> None:
+    def inspect(self) -> None:
         with _cursor() as cursor:
-            cursor.execute(LOOK)
+            cursor.execute(STATE_QUERY)
             row = cursor.fetchone()
         self.leads, directory, oldest, self.waiting, timeout, self.system_id, self.was_backed_up = row
         self.directory = Path(directory)
@@ -83,7 +83,7 @@ class Member:
 class Round:
     """One pass over all repositories that takes the backups that are due."""
 
-    def __init__(self, member: Member, options: argparse.Namespace) -> None:
+    def __init__(self, member: LocalPostgres, options: argparse.Namespace) -> None:
         self._member = member
         self._options = options
         before = _last_state().get("repositories", {})
@@ -122,7 +122,7 @@ class Round:
         lost = archive.complete(repository, directory, valid[-1], segments) if valid else None
 
         def refresh() -> None:
-            self._member.look()
+            self._member.inspect()
             status["archived"] = lost or self._member.archived
             self.publish()
 
@@ -137,12 +137,12 @@ class Round:
                 kind,
                 lost,
                 refresh,
-                LOOK_SECONDS,
+                QUERY_SECONDS,
                 expire=expires and not earlier,
                 starts_over=self._starts_over(),
             )
             lost = None
-            backups = repository.look()[0]
+            backups = repository.inspect()[0]
             if expires and earlier:
                 backups = self._expire(repository, backups, earlier)
             status |= {"backups": [asdict(backup) for backup in backups], "lost_since": None}
@@ -180,7 +180,7 @@ class Round:
         fulls = sum(backup.kind == "full" for backup in (*earlier, *backups))
         for number, backup in enumerate(expired(backups, time.time(), self._options.kept_days), 1):
             repository.expire(backup.label, fulls_left=fulls - number)
-        return repository.look()[0]
+        return repository.inspect()[0]
 
     def _kind(self, backups: list[Backup], lost: int | None) -> Kind | None:
         if self._options.what != "due":
@@ -198,7 +198,7 @@ def _last_state() -> dict[str, Any]:
         return {}
 
 
-def _is_settled(state: dict[str, Any], member: Member, names: list[str]) -> bool:
+def _is_settled(state: dict[str, Any], member: LocalPostgres, names: list[str]) -> bool:
     """Whether the last round is recent and left nothing to do."""
     repositories = state.get("repositories", {})
     return (
@@ -228,9 +228,9 @@ def main(arguments: list[str]) -> int:
             fcntl.flock(lock, fcntl.LOCK_EX | (fcntl.LOCK_NB if is_tick else 0))
         except BlockingIOError:
             return 0
-        member = Member()
+        member = LocalPostgres()
         try:
-            member.look()
+            member.inspect()
         except psycopg2.Error as error:
             print(f"PostgreSQL does not respond: {error}", flush=True)
         if is_tick and _is_settled(_last_state(), member, options.repository):

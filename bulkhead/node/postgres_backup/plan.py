@@ -34,21 +34,21 @@ class Backup:
         return history.contains(timeline_of(self.last_wal), self.last_position)
 
 
-def backup_of(found: dict[str, Any]) -> Backup:
+def backup_of(data: dict[str, Any]) -> Backup:
     """Parses one backup of `pgbackrest info --output=json`."""
-    lost = found.get("annotation", {}).get("lost-since")
+    lost = data.get("annotation", {}).get("lost-since")
     return Backup(
-        label=found["label"],
-        kind=found["type"],
-        began=found["timestamp"]["start"],
-        ended=found["timestamp"]["stop"],
-        first_wal=found["archive"]["start"],
-        last_wal=found["archive"]["stop"],
-        repository_bytes=found["info"]["repository"]["delta"],
+        label=data["label"],
+        kind=data["type"],
+        began=data["timestamp"]["start"],
+        ended=data["timestamp"]["stop"],
+        first_wal=data["archive"]["start"],
+        last_wal=data["archive"]["stop"],
+        repository_bytes=data["info"]["repository"]["delta"],
         lost_since=int(lost) if lost else None,
-        last_position=position_of(found["lsn"]["stop"]),
-        database_bytes=found["info"]["size"],
-        starts_over="starts-over" in found.get("annotation", {}),
+        last_position=position_of(data["lsn"]["stop"]),
+        database_bytes=data["info"]["size"],
+        starts_over="starts-over" in data.get("annotation", {}),
     )
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.node.postgres_backup.plan import Backup, Kind, backup_of
+from bulkhead.node.processes import capture
 
 PGBACKREST = "/usr/bin/pgbackrest"
 SETTINGS = Path("/etc/pgbackrest/pgbackrest.conf")
@@ -42,7 +43,7 @@ def reason(printed: str) -> str:
 
 def _run(*command: str, seconds: float | None = ANSWER_SECONDS, good: tuple[int, ...] = (0,)) -> str:
     try:
-        result = subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False)
+        result = capture(command, timeout=seconds)
     except subprocess.TimeoutExpired:
         raise BackupError(f"no response within {seconds} s") from None
     if result.returncode not in good:
@@ -107,7 +108,7 @@ class Repository:
         """Oldest first. Only the last one can send WAL and backups."""
         return databases_of(self.stanza, self.info())
 
-    def look(self) -> tuple[list[Backup], str]:
+    def inspect(self) -> tuple[list[Backup], str]:
         """Its backups, oldest first, and the directory of the cluster's WAL. Without a directory, it does not
         know the cluster yet."""
         databases = self.databases()
@@ -135,10 +136,10 @@ class Repository:
         self._write("--no-archive-async", "archive-push", str(segment))
 
     def back_up(
-        self, kind: Kind, lost_since: int | None, look: Callable[[], None], every: float, *, expire: bool,
+        self, kind: Kind, lost_since: int | None, poll: Callable[[], None], every: float, *, expire: bool,
         starts_over: bool = False,
     ) -> None:  # fmt: skip
-        """Takes a backup, and calls `look` periodically meanwhile. `expire`: then deletes old ones."""
+        """Takes a backup, and calls `poll` periodically meanwhile. `expire`: then deletes old ones."""
         annotations = [f"--annotation=lost-since={lost_since}"] if lost_since else []
         annotations += ["--annotation=starts-over=yes"] if starts_over else []
         command = self._command(
@@ -152,7 +153,7 @@ class Repository:
                     output, _ = process.communicate(timeout=every)
                     break
                 except subprocess.TimeoutExpired:
-                    look()
+                    poll()
         if process.returncode:
             raise BackupError(reason(output))
 

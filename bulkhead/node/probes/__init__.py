@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 
 NODE = Path(__file__).parents[1]
@@ -31,15 +31,23 @@ def source(name: str) -> str:
     return _joined((name,))
 
 
-def with_secrets(name: str, secrets: Mapping[str, object], *more: str) -> str:
+def importing(*functions: Callable[..., object]) -> str:
+    """The start of a program that uses these functions of bulkhead/node."""
+    return _joined((), functions)
+
+
+def with_secrets(
+    name: str, secrets: Mapping[str, object], *more: str, functions: Iterable[Callable[..., object]] = ()
+) -> str:
     """A program whose main() takes secrets: they are embedded in its source, so no command line shows them.
-    `more` are programs whose functions it uses."""
-    return f"{_joined((name, *more))}\n\nmain({dict(secrets)!r})\n"
+    It can use the programs in `more`, and the `functions`."""
+    return f"{_joined((name, *more), tuple(functions))}\n\nmain({dict(secrets)!r})\n"
 
 
 @functools.cache
-def _joined(names: tuple[str, ...]) -> str:
+def _joined(names: tuple[str, ...], functions: tuple[Callable[..., object], ...] = ()) -> str:
     programs = [(NODE / "probes" / f"{name}.py").read_text() for name in names]
+    programs += [f"from {function.__module__} import {function.__name__}" for function in functions]
     modules = imported("\n".join(programs), NODE, set())
     defined = [MODULE.format(name=f"bulkhead.node.{name}", text=file.read_text()) for name, file in modules]
     return "\n\n".join([LOADER, *defined, *programs])

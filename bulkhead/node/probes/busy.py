@@ -1,4 +1,4 @@
-"""Added to probes/node.py on application servers: pools whose requests wait, because every thread is busy.
+"""The part of `bulkhead status` for pools whose requests wait, because every thread is busy.
 
 The request queue logs each request that waited or was slow (role gunicorn). Only if requests wait, this probe
 reads the duration and the paths from that log.
@@ -7,11 +7,11 @@ reads the duration and the paths from that log.
 import csv
 import json
 import pathlib
-import subprocess
 import time
 from typing import Any
 
 from bulkhead.node.load_balancers.haproxy_socket import ask as ask_haproxy
+from bulkhead.node.processes import capture
 
 QUEUE = "queue:"  # prefix of the request queue's back ends
 QUEUE_SOCKET = pathlib.Path("/run/request-queue/admin.sock")
@@ -67,7 +67,7 @@ def slow_requests() -> list[dict[str, Any]]:
         "--lines=5000",
         since,
     ]
-    output = subprocess.run(command, capture_output=True, text=True, timeout=2, check=True).stdout
+    output = capture(command, timeout=2, check=True).stdout
     return [json.loads(line) for line in output.splitlines() if line.startswith('{"pool"')]
 
 

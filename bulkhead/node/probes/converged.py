@@ -18,6 +18,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from bulkhead.node.files import replace
+from bulkhead.node.processes import capture
 
 RECORDS = Path("/var/lib/bulkhead/converged.json")
 # A file for each path whose handlers may not have run (ADR 43). It names the run that changed the path.
@@ -38,15 +39,12 @@ def result_of(code: int, output: str) -> str:
 
 
 def _run(command: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
+    return capture(
         ["/bin/sh", "-c", command],
         stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
         errors="replace",
         timeout=COMMAND_SECONDS,
         cwd="/",
-        check=False,
     )
 
 
@@ -82,9 +80,7 @@ def _packages() -> dict[str, str]:
 @functools.cache
 def _unit(name: str) -> dict[str, str]:
     command = ["systemctl", "show", f"--property={UNIT_PROPERTIES}", "--", name]
-    lines = subprocess.run(
-        command, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=True
-    ).stdout
+    lines = capture(command, timeout=COMMAND_SECONDS, check=True).stdout
     return dict(line.split("=", 1) for line in lines.splitlines())
 
 

@@ -16,7 +16,7 @@ from psycopg2.extensions import parse_dsn
 
 from bulkhead.node.database_import.compare import compare
 from bulkhead.node.database_import.finish import finish, tidy
-from bulkhead.node.database_import.look import look, progress
+from bulkhead.node.database_import.look import inspect, progress
 from bulkhead.node.database_import.objects import FORWARD
 from bulkhead.node.database_import.pair import CONNECT_SECONDS, OURS, Late, Refused, Side, caught_up
 from bulkhead.node.database_import.schema import require_same_schema
@@ -44,7 +44,7 @@ def run(settings: dict[str, Any]) -> Any:
     reason = unreachable(conninfo) if conninfo else ""
     source = Side(parse_dsn(conninfo), cluster=False) if conninfo and not reason else None
     if step == "look":
-        return {**look(source, cluster), "unreachable": reason, "where": where(conninfo)}
+        return {**inspect(source, cluster), "unreachable": reason, "where": where(conninfo)}
     if step == "complete":
         return complete(cluster, settings.get("seconds", math.inf))
     if step == "finish":

@@ -11,11 +11,12 @@ import platform
 import re
 import shutil
 import socket
-import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+
+from bulkhead.node.processes import capture
 
 CONNECT_SECONDS = 3
 # In a container, MemTotal is the memory of the whole machine.
@@ -25,7 +26,7 @@ LOCAL_INTERFACE = re.compile(r"lo$|docker|br-|podman|cni|virbr|lx[cd]br")
 
 
 def output(*command: str) -> str:
-    return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    return capture(command, check=True).stdout
 
 
 def memory_megabytes() -> int:

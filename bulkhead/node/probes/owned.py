@@ -16,20 +16,20 @@ import struct
 import sys
 import time
 
-LOOK_SECONDS = 0.05
-WORD_SECONDS = 0.25
+POLL_SECONDS = 0.05
+CLAIM_SECONDS = 0.25
 SIOCGIFCONF = 0x8912
 # struct ifreq: a name, then a union whose largest member is 24 bytes long where pointers have 8.
 NAME_BYTES, ENTRY_BYTES = 16, 40 if struct.calcsize("P") == 8 else 32
-ROOM_BYTES = 512 * ENTRY_BYTES
+BUFFER_BYTES = 512 * ENTRY_BYTES
 
 
 def owned(control: socket.socket) -> list[str]:
     """The addresses assigned to this host. Skips lo, where an old owner keeps one for its
     connections."""
-    buffer = array.array("B", bytes(ROOM_BYTES))
+    buffer = array.array("B", bytes(BUFFER_BYTES))
     pointer, _length = buffer.buffer_info()
-    result = fcntl.ioctl(control.fileno(), SIOCGIFCONF, struct.pack("iP", ROOM_BYTES, pointer))
+    result = fcntl.ioctl(control.fileno(), SIOCGIFCONF, struct.pack("iP", BUFFER_BYTES, pointer))
     used = struct.unpack("iP", result)[0]
     addresses = []
     for start in range(0, used, ENTRY_BYTES):
@@ -56,12 +56,12 @@ def main() -> None:
         while time.monotonic() < deadline:
             now = owned(control)
             # Sums of floats are inexact, so print at the check that is nearest to the interval.
-            if now != before or due - printed_at > WORD_SECONDS - LOOK_SECONDS / 2:
+            if now != before or due - printed_at > CLAIM_SECONDS - POLL_SECONDS / 2:
                 print(json.dumps([time.time(), now]), flush=True)
                 before, printed_at = now, due
             # After a freeze, check at once and skip the missed checks.
             at = time.monotonic()
-            due = max(due + LOOK_SECONDS, at)
+            due = max(due + POLL_SECONDS, at)
             if listener.poll(1000 * (due - at)):
                 sys.exit("The reader has disconnected.")
 

@@ -2,9 +2,9 @@
 
 import json
 import re
-import subprocess
 from dataclasses import asdict
 
+from bulkhead.node.processes import capture
 from bulkhead.node.updates import outdated_units, pending, reboot_reasons
 
 # Restarting these closes login sessions or runs a job again. They wait for the next reboot.
@@ -13,7 +13,7 @@ NEVER_RESTARTED = re.compile(r"(.*getty|user)@|(systemd-logind|cloud-.*|unattend
 
 def is_restartable(unit: str) -> bool:
     command = ["systemctl", "show", "--property=Type", "--property=Transient", unit]
-    properties = subprocess.run(command, capture_output=True, text=True, check=False).stdout.split()
+    properties = capture(command).stdout.split()
     return not NEVER_RESTARTED.match(unit) and not {"Type=oneshot", "Transient=yes"} & {*properties}
 
 

@@ -13,13 +13,13 @@ from typing import IO, Any, TextIO
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import settings
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 
 OUTPUT_SECONDS = 5
 CHECK_SECONDS = 120
 
 
-def as_application(node: Node, release: str, *, staged: bool = True) -> dict[str, Any]:
+def as_application(node: ApplicationHost, release: str, *, staged: bool = True) -> dict[str, Any]:
     """The subprocess arguments that run a command as the application."""
     node.require(release)
     tree = node.releases / release
@@ -45,7 +45,7 @@ def as_application(node: Node, release: str, *, staged: bool = True) -> dict[str
     }
 
 
-def run(node: Node, words: Sequence[str]) -> int:
+def run(node: ApplicationHost, arguments: Sequence[str]) -> int:
     """Runs a command in the current release and returns its exit code."""
     if node.current is None:
         raise Refusal("no release is in service here, so no command can run in it; run: bulkhead deploy")
@@ -53,12 +53,12 @@ def run(node: Node, words: Sequence[str]) -> int:
     if terminal := os.environ.get("TERM"):
         options["env"] = {"TERM": terminal, **options["env"]}
     try:
-        return subprocess.run(words, **options, check=False).returncode
+        return subprocess.run(arguments, **options, check=False).returncode
     except (FileNotFoundError, PermissionError) as error:
-        raise Refusal(f"{words[0]} cannot be run in release {node.current}: {error.strerror}") from None
+        raise Refusal(f"{arguments[0]} cannot be run in release {node.current}: {error.strerror}") from None
 
 
-def check(node: Node, release: str, entry: str) -> None:
+def check(node: ApplicationHost, release: str, entry: str) -> None:
     """Prints the problems of the settings that this entry point loads (settings_check.py)."""
     program = Path(__file__).with_name("settings_check.py").read_text()
     try:
@@ -75,7 +75,7 @@ def check(node: Node, release: str, entry: str) -> None:
         raise Refusal(f"{entry} does not load, see above")
 
 
-def migrate(node: Node, release: str) -> None:
+def migrate(node: ApplicationHost, release: str) -> None:
     """Once per deploy, before the first host switches."""
     options = as_application(node, release)
     # A migration that waits for a lock blocks every request behind it, so fail early, before any switch.
@@ -83,13 +83,19 @@ def migrate(node: Node, release: str) -> None:
     complete(node, node.migrate, options, f"of release {release}", "no host was switched")
 
 
-def after(node: Node, release: str, words: Sequence[str]) -> None:
+def after(node: ApplicationHost, release: str, arguments: Sequence[str]) -> None:
     """Once per deploy, after the last host has switched."""
-    complete(node, words, as_application(node, release), f"of release {release}", "no host was rolled back")
+    complete(
+        node, arguments, as_application(node, release), f"of release {release}", "no host was rolled back"
+    )
 
 
 def complete(
-    node: Node, command: Sequence[str], setting: Mapping[str, Any], of_release: str, consequence: str
+    node: ApplicationHost,
+    command: Sequence[str],
+    setting: Mapping[str, Any],
+    of_release: str,
+    consequence: str,
 ) -> None:
     """Runs the command to completion, even if the caller is gone."""
     label = f"{' '.join(command)} {of_release}"

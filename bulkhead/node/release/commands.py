@@ -63,16 +63,16 @@ class LastingOutput:
             self.stream.flush()
 
 
-def release_id(word: str) -> str:
-    if not RELEASE_ID.fullmatch(word):
-        raise argparse.ArgumentTypeError(f"{word!r} is not a release id (12 hexadecimal digits)")
-    return word
+def release_id(text: str) -> str:
+    if not RELEASE_ID.fullmatch(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a release id (12 hexadecimal digits)")
+    return text
 
 
 def main(arguments: list[str]) -> int:
     sys.stdout, sys.stderr = LastingOutput(sys.stdout), LastingOutput(sys.stderr)
     try:
-        return act(parsed(arguments), " ".join(arguments[:2]))
+        return run_action(parsed(arguments), " ".join(arguments[:2]))
     except Refusal as refusal:
         print(f"release: {refusal}", file=sys.stderr)
         return refusal.code
@@ -98,7 +98,7 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     action.add_argument("id", type=release_id)
     action = actions.add_parser("after")
     action.add_argument("id", type=release_id)
-    action.add_argument("words", nargs=argparse.REMAINDER, metavar="COMMAND")
+    action.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
     action = actions.add_parser("start")
     action.add_argument("id", type=release_id)
     action = actions.add_parser("switch")
@@ -122,7 +122,7 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     actions.add_parser("restart")
     actions.add_parser("list")
     action = actions.add_parser("run")
-    action.add_argument("words", nargs=argparse.REMAINDER, metavar="COMMAND")
+    action.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
     action = actions.add_parser("prune")
     action.add_argument("--keep", type=int, required=True)
     action.add_argument(
@@ -134,34 +134,34 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     return parser.parse_args(arguments)
 
 
-def act(words: argparse.Namespace, action: str) -> int:
+def run_action(args: argparse.Namespace, action: str) -> int:
     if os.geteuid():
         raise Refusal("this needs root: sudo release ...")
     node = host.load()
-    if words.action == "list":
+    if args.action == "list":
         print(json.dumps(listing(node), indent=2, sort_keys=True))
         return 0
-    if words.action == "verify":
+    if args.action == "verify":
         from bulkhead.node.release.verify import verify  # as in change()
 
         verify(node)
         return 0
-    if words.action == "logins":
+    if args.action == "logins":
         from bulkhead.node.release.logins import require_current  # as in change()
 
-        require_current(node, words.user, words.wait)
+        require_current(node, args.user, args.wait)
         return 0
-    if words.action == "run":
-        return run(node, words.words)
+    if args.action == "run":
+        return run(node, args.command)
     with host.locked(action):
         settings.install(node)
-        change(node, words)
-        if words.action in ("receive", "configure", "settings", "prune"):
+        change(node, args)
+        if args.action in ("receive", "configure", "settings", "prune"):
             settings.install(node)
     return 0
 
 
-def change(node: host.Node, words: argparse.Namespace) -> None:
+def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
     # Imported here, because `bulkhead status` waits for `release list`.
     from bulkhead.node.release.drain import drain, undrain
     from bulkhead.node.release.receive import receive
@@ -169,36 +169,36 @@ def change(node: host.Node, words: argparse.Namespace) -> None:
     from bulkhead.node.release.remove import prune, retire
     from bulkhead.node.release.switch import ensure, start, switch
 
-    match words.action:
+    match args.action:
         case "receive":
             os.nice(19)  # a release is thousands of files, and this host is serving requests meanwhile
-            receive(node, words.id, words.sha256, words.archive, words.head_sha256)
+            receive(node, args.id, args.sha256, args.archive, args.head_sha256)
         case "configure":
-            settings.stage(node, words.id, json.load(sys.stdin))
+            settings.stage(node, args.id, json.load(sys.stdin))
         case "settings":
             settings.discard_staged(node)
         case "check":
-            check(node, words.id, words.entry)
+            check(node, args.id, args.entry)
         case "migrate":
-            migrate(node, words.id)
+            migrate(node, args.id)
         case "after":
-            after(node, words.id, words.words)
+            after(node, args.id, args.command)
         case "start":
-            start(node, words.id)
+            start(node, args.id)
         case "switch":
-            switch(node, words.id, words.sha256, words.later, revert=words.revert)
+            switch(node, args.id, args.sha256, args.later, revert=args.revert)
         case "ensure":
             ensure(node)
         case "reload":
-            reload(node, words.kinds)
+            reload(node, args.kinds)
         case "drain":
-            drain(node, words.by)
+            drain(node, args.by)
         case "undrain":
             undrain(node)
         case "restart":
             restart(node)
         case "prune":
             # Deploys pass --spare. An operator prunes to free space, and needs it when this returns.
-            prune(node, words.keep, words.spare, wait=not words.spare)
+            prune(node, args.keep, args.spare, wait=not args.spare)
         case "retire":
-            retire(node, words.pools, words.dry_run)
+            retire(node, args.pools, args.dry_run)

@@ -9,14 +9,14 @@ from collections.abc import Mapping, Sequence
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace, sync_directory
 from bulkhead.node.release import host, services, switch, systemd, timers
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import Service
 from bulkhead.node.release.timers import Timer
 
 MARGIN_SECONDS = 60  # systemd kills a service at its own deadline
 
 
-def drain(node: Node, who: str) -> None:
+def drain(node: ApplicationHost, who: str) -> None:
     """Each queue has its own deadline: tasks that have not finished by then are requeued."""
     if not any(service.drains for service in node.services) and not node.timers:
         raise Refusal("this host has no queue, scheduler, process or timer, so there is nothing to drain")
@@ -89,7 +89,7 @@ def mark(content: dict[str, str]) -> None:
     sync_directory(host.DRAIN_MARK.parent)
 
 
-def undrain(node: Node) -> None:
+def undrain(node: ApplicationHost) -> None:
     """Returns once each queue's worker is registered as a consumer."""
     host.DRAIN_MARK.unlink(missing_ok=True)
     if host.DRAIN_MARK.parent.exists():

@@ -25,7 +25,7 @@ DRAIN_MARK = pathlib.Path("/var/lib/bulkhead/drained")
 States = dict[tuple[Service, str], tuple[str, str]]  # of a service and a release: active and sub state
 
 
-class Node:
+class ApplicationHost:
     def __init__(self, settings: Mapping[str, Any], roles: Sequence[dict[str, Any]]) -> None:
         self.application: str = settings["application"]
         self.directory = pathlib.Path(settings["directory"])
@@ -111,13 +111,13 @@ class Node:
         return record
 
 
-def load() -> Node:
+def load() -> ApplicationHost:
     try:
         settings = json.loads(pathlib.Path(SETTINGS_FILE).read_text())
     except FileNotFoundError:
         raise Refusal(f"{SETTINGS_FILE} is missing. Converge this host first: bulkhead converge") from None
     files = sorted(pathlib.Path(SERVICES_DIRECTORY).glob("*.json"))
-    return Node(settings, [json.loads(file.read_text()) for file in files])
+    return ApplicationHost(settings, [json.loads(file.read_text()) for file in files])
 
 
 @contextlib.contextmanager
@@ -137,7 +137,7 @@ def locked(action: str) -> Iterator[None]:
         yield
 
 
-def states(node: Node) -> States:
+def states(node: ApplicationHost) -> States:
     """Every loaded instance."""
     services = {service.prefix: service for service in node.services}
     if not services:
@@ -152,12 +152,12 @@ def states(node: Node) -> States:
     return instances
 
 
-def running(node: Node) -> States:
+def running(node: ApplicationHost) -> States:
     """Instances that serve or are about to; not those that have failed or stopped."""
     return {key: state for key, state in states(node).items() if state[0] not in ("inactive", "failed")}
 
 
-def enabled(node: Node) -> set[tuple[Service, str]]:
+def enabled(node: ApplicationHost) -> set[tuple[Service, str]]:
     """The instances that start at boot."""
     return {
         (service, link.name.removesuffix(".service").partition("@")[2])

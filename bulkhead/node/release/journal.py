@@ -4,19 +4,14 @@ from __future__ import annotations
 
 import itertools
 import re
-import subprocess
 from collections.abc import Sequence
 
 from bulkhead.node.cause import MARK, find_cause, own_place
+from bulkhead.node.processes import capture
 
 
-def last_words(unit: str) -> str:
-    log = subprocess.run(
-        ["journalctl", "--unit", unit, "--lines=300", "--no-pager", "--output=cat"],
-        capture_output=True,
-        text=True,
-        check=False,
-    ).stdout
+def last_output(unit: str) -> str:
+    log = capture(["journalctl", "--unit", unit, "--lines=300", "--no-pager", "--output=cat"]).stdout
     lines = without_repeats(without_frames(log.splitlines()))[-40:]
     text = "\n".join(f"    {line}" for line in lines)
     cause = find_cause(log)

@@ -8,12 +8,12 @@ import pathlib
 import shutil
 import subprocess
 
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 
 VOLUME_SECONDS = 10  # the target may be on an unresponsive file server
 
 
-def make(node: Node, tree: pathlib.Path) -> None:
+def make(node: ApplicationHost, tree: pathlib.Path) -> None:
     for directory, target in node.links.items():
         link = tree / "app" / directory
         if not (link.is_symlink() and os.readlink(link) == target):

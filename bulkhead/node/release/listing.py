@@ -8,13 +8,13 @@ from collections.abc import Sequence
 from typing import Any
 
 from bulkhead.node.release import host, settings, systemd, timers
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import KINDS
 
 ARCHIVES = "/var/tmp"  # noqa: S108 - the controller writes there
 
 
-def listing(node: Node) -> dict[str, Any]:
+def listing(node: ApplicationHost) -> dict[str, Any]:
     running = host.running(node)
     started = host.enabled(node)
     services = {
@@ -47,7 +47,7 @@ def listing(node: Node) -> dict[str, Any]:
     }
 
 
-def _free_for_archives(node: Node) -> int | None:
+def _free_for_archives(node: ApplicationHost) -> int | None:
     """Archives arrive in /var/tmp. None if the releases are in the same file system."""
     is_shared = os.stat(ARCHIVES).st_dev == os.stat(node.directory).st_dev
     return None if is_shared else shutil.disk_usage(ARCHIVES).free

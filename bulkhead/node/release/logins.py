@@ -17,7 +17,7 @@ from pathlib import Path
 from bulkhead.node.application.service_environment import read
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import settings, systemd
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import Pool
 
 VARIABLE = "DATABASE_USER"
@@ -33,7 +33,7 @@ class Process:
     login: str | None  # in its initial environment, which setproctitle overwrites
 
 
-def require_current(node: Node, login: str, seconds: float) -> None:
+def require_current(node: ApplicationHost, login: str, seconds: float) -> None:
     """Raises Refusal if a settings file lacks this login, or if a process uses another one for that long."""
     if read(node.environment_file).get(VARIABLE) != login or not settings.is_installed(node):
         raise Refusal(f"the application's settings do not have the login {login} yet")
@@ -49,7 +49,7 @@ def require_current(node: Node, login: str, seconds: float) -> None:
         time.sleep(POLL_SECONDS)  # poll interval
 
 
-def _is_stale(node: Node, process: Process, login: str) -> bool:
+def _is_stale(node: ApplicationHost, process: Process, login: str) -> bool:
     if process.login == login:
         return False
     prefix, _, release = process.unit.removesuffix(".service").partition("@")
@@ -70,7 +70,7 @@ def _is_main(process: Process) -> bool:
     return systemd.shown([process.unit], "MainPID")[process.unit]["MainPID"] == str(process.pid)
 
 
-def _processes(node: Node) -> Iterator[Process]:
+def _processes(node: ApplicationHost) -> Iterator[Process]:
     """The processes of the application's user."""
     user = pwd.getpwnam(node.application)
     boot = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)

@@ -12,7 +12,7 @@ import pathlib
 import stat
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 
 INDEX = "packages.json"  # path: size, whether it is executable, sha256 (build_release/archive.py)
 NEEDS_FULL_ARCHIVE = "it needs the full archive"  # the controller then sends it
@@ -24,7 +24,7 @@ def identity(tree: pathlib.Path) -> str:
     return hashlib.sha256(index.read_bytes()).hexdigest() if index.is_file() else ""
 
 
-def link(node: Node, tree: pathlib.Path) -> None:
+def link(node: ApplicationHost, tree: pathlib.Path) -> None:
     """Completes the tree from the newest release that has the same packages."""
     wanted = identity(tree)
     donors = [name for name in node.installed() if wanted and node.require(name).get("packages") == wanted]

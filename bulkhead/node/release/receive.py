@@ -12,13 +12,14 @@ import time
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
+from bulkhead.node.processes import capture
 from bulkhead.node.release import links, packages, static
-from bulkhead.node.release.host import Node, running
+from bulkhead.node.release.host import ApplicationHost, running
 
 INTERPRETER = "/usr/bin/python3"
 
 
-def receive(node: Node, release: str, sha256: str, archive: str, head_sha256: str = "") -> None:
+def receive(node: ApplicationHost, release: str, sha256: str, archive: str, head_sha256: str = "") -> None:
     """With `head_sha256`, the file is only the head of the archive, and this host has the packages."""
     record = node.record(release)
     if record:
@@ -72,13 +73,7 @@ def unpack(archive: str, release: str, where: pathlib.Path) -> None:
     """GNU tar takes a quarter of the time of Python's. It changes no file or mode outside of `where`, and
     require_inside() checks the result."""
     tar = ["tar", "--extract", "--zstd", "--no-same-owner", "--no-same-permissions"]
-    result = subprocess.run(
-        [*tar, f"--directory={where}", f"--file={archive}"],
-        capture_output=True,
-        text=True,
-        umask=0o022,
-        check=False,
-    )
+    result = capture([*tar, f"--directory={where}", f"--file={archive}"], umask=0o022)
     if result.returncode:
         reason = "; ".join(result.stderr.strip().splitlines()[:2])
         raise Refusal(f"the archive {archive} cannot be unpacked: {reason}")
@@ -120,7 +115,7 @@ def stays_inside(top: pathlib.Path, folder: str, target: str) -> bool:
     return not os.path.isabs(target) and path.partition("/")[0] == folder.partition("/")[0]
 
 
-def require_for_this_host(node: Node, release: str, tree: pathlib.Path, archive: str) -> None:
+def require_for_this_host(node: ApplicationHost, release: str, tree: pathlib.Path, archive: str) -> None:
     try:
         manifest = json.loads((tree / "release.json").read_text())
     except FileNotFoundError:

@@ -7,14 +7,14 @@ from collections.abc import Collection, Iterable
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import host, services, systemd
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import Pool
 
 LOAD_BALANCERS_SECONDS = 6  # for their health checks to mark a server up, which this host cannot observe
 SOCKETS_SECONDS = 30
 
 
-def reload(node: Node, kinds: Collection[str]) -> None:
+def reload(node: ApplicationHost, kinds: Collection[str]) -> None:
     """Reloads one service at a time; each finishes its work."""
     selected = {
         service.unit(release): (service, release)
@@ -41,7 +41,7 @@ def stopping(units: Iterable[str]) -> set[str]:
     }
 
 
-def restart(node: Node) -> None:
+def restart(node: ApplicationHost) -> None:
     """For changed sockets: the instances stop and start with them."""
     release = node.current
     pools = {

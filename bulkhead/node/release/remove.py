@@ -11,7 +11,7 @@ from collections.abc import Collection
 from subprocess import DEVNULL
 
 from bulkhead.node.release import host, static, systemd
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 
 POOL_UNIT = "# Managed by the role gunicorn."  # the header of the role's files; others are left alone
 WORKER_UNITS = ("# Managed by the role celery.", "# Managed by the role processes.")
@@ -19,7 +19,7 @@ RUN_SECONDS = 10
 TRASH = ".removed-"  # prefix of directories beside the releases
 
 
-def prune(node: Node, keep: int, spare_too: Collection[str] = (), *, wait: bool = True) -> None:
+def prune(node: ApplicationHost, keep: int, spare_too: Collection[str] = (), *, wait: bool = True) -> None:
     """Without `wait`, the files are deleted in the background, which takes seconds for each release."""
     used = (
         {node.current, node.previous}
@@ -47,7 +47,7 @@ def prune(node: Node, keep: int, spare_too: Collection[str] = (), *, wait: bool 
     static.collect(node)
 
 
-def in_use(node: Node) -> set[str]:
+def in_use(node: ApplicationHost) -> set[str]:
     """Releases that some process was started from, by its command line or environment. A Git session that
     started before a switch runs the old release's hooks until it closes."""
     process_data = b""
@@ -58,7 +58,7 @@ def in_use(node: Node) -> set[str]:
     return {release for release in node.installed() if f"{node.releases}/{release}/".encode() in process_data}
 
 
-def retire(node: Node, pools: Collection[str], dry_run: bool) -> None:
+def retire(node: ApplicationHost, pools: Collection[str], dry_run: bool) -> None:
     """Removes pools that get no more traffic from load balancers. Each finishes its work and frees its port.
     `pools` names those to keep, because a dry run of Ansible has not written the settings."""
     units = systemd.BOOT_LINKS.parent
@@ -84,7 +84,7 @@ def retire(node: Node, pools: Collection[str], dry_run: bool) -> None:
     print(f"{'would remove' if dry_run else 'removed'} {' '.join(obsolete)}")
 
 
-def obsolete_units(node: Node) -> list[pathlib.Path]:
+def obsolete_units(node: ApplicationHost) -> list[pathlib.Path]:
     """Unit files of queues, processes and timers that the application no longer has."""
     units = systemd.BOOT_LINKS.parent
     described = {f"{service.prefix}@.service" for service in node.services}
@@ -96,7 +96,7 @@ def obsolete_units(node: Node) -> list[pathlib.Path]:
     ]
 
 
-def forget_services(node: Node) -> bool:
+def forget_services(node: ApplicationHost) -> bool:
     """Stops and removes the obsolete units. Each finishes its work. Returns whether there were any."""
     obsolete = obsolete_units(node)
     if not obsolete:

@@ -162,7 +162,7 @@ def wait_ready(services: Iterable[Service], release: str) -> None:
                     f"not ready within {deadline} s" if elapsed > deadline else f"it exited {restarts} times"
                 )
                 raise Refusal(
-                    f"{unit}: release {release} is refused: {reason}; {detail}\n{journal.last_words(unit)}"
+                    f"{unit}: release {release} is refused: {reason}; {detail}\n{journal.last_output(unit)}"
                 )
         if waiting:
             time.sleep(systemd.POLL_SECONDS)  # polling interval
@@ -178,7 +178,7 @@ def wait_accepting(services: Iterable[Service], release: str) -> None:
             if time.monotonic() > deadline:
                 raise Refusal(
                     f"{service.unit(release)}: release {release} is ready and current but gets no requests\n"
-                    f"{journal.last_words(service.unit(release))}"
+                    f"{journal.last_output(service.unit(release))}"
                 )
             time.sleep(systemd.POLL_SECONDS)  # polling interval
 
@@ -198,7 +198,7 @@ def reload_workers(pool: Pool, unit: str) -> str:
     while old & children(main) or not children(main):
         gone = not children(main) and systemd.systemctl("is-active", unit, check=False) != "active\n"
         if gone or time.monotonic() > deadline:
-            raise Refusal(f"{unit} did not come back from its reload\n{journal.last_words(unit)}")
+            raise Refusal(f"{unit} did not come back from its reload\n{journal.last_output(unit)}")
         time.sleep(systemd.POLL_SECONDS)  # polling interval
     return "reloaded"
 

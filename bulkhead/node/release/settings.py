@@ -19,7 +19,7 @@ from typing import Any
 
 from bulkhead.node.application.service_environment import digests, read, text_of
 from bulkhead.node.files import replace
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 
 Settings = dict[str, Any]  # `values`, `aliases` and `secrets`, each by name
 
@@ -51,11 +51,11 @@ def _write(file: Path, content: Any) -> None:
         replace(file, json.dumps(content), 0o600)
 
 
-def _etc(node: Node) -> Path:
+def _etc(node: ApplicationHost) -> Path:
     return Path(node.environment_file).parent
 
 
-def _converged(node: Node) -> Settings:
+def _converged(node: ApplicationHost) -> Settings:
     return {"values": {}, "aliases": {}, "secrets": {}, **(_read(_etc(node) / CONVERGED) or {})}
 
 
@@ -63,7 +63,7 @@ def _record_of(settings: Settings) -> Settings:
     return {**settings, "secrets": sorted(settings["secrets"])}
 
 
-def _deployed(node: Node) -> Settings:
+def _deployed(node: ApplicationHost) -> Settings:
     """The record of the last deploy or converge, and every secret that this host knows."""
     converged = _converged(node)
     return _read(_etc(node) / DEPLOYED) or {"record": _record_of(converged), "secrets": converged["secrets"]}
@@ -73,14 +73,14 @@ def _with_secrets(record: Settings, secrets: Mapping[str, str]) -> Settings:
     return {**record, "secrets": {name: secrets[name] for name in record["secrets"] if name in secrets}}
 
 
-def of_release(node: Node, release: str, *, staged: bool = False) -> Settings:
+def of_release(node: ApplicationHost, release: str, *, staged: bool = False) -> Settings:
     tree = node.releases / release
     new = (_read(tree / STAGED) if staged else None) or {"secrets": {}}
     record = _record_of(new) if "values" in new else _read(tree / RECORD) or _record_of(_converged(node))
     return _with_secrets(record, _deployed(node)["secrets"] | new["secrets"])
 
 
-def environments(node: Node, settings: Settings) -> dict[str, dict[str, str]]:
+def environments(node: ApplicationHost, settings: Settings) -> dict[str, dict[str, str]]:
     """The content of both environment files."""
     converged = _converged(node)
     common, direct = (read(_etc(node) / name) for name in (ENVIRONMENT, DIRECT))
@@ -97,7 +97,7 @@ def environments(node: Node, settings: Settings) -> dict[str, dict[str, str]]:
     return {ENVIRONMENT: common, DIRECT: direct}
 
 
-def install(node: Node) -> None:
+def install(node: ApplicationHost) -> None:
     """Brings the environment files of all releases up to date."""
     converged, installed = _converged(node), node.installed()
     copies = _etc(node) / "releases"
@@ -123,7 +123,7 @@ def install(node: Node) -> None:
         shutil.rmtree(directory)
 
 
-def is_installed(node: Node) -> bool:
+def is_installed(node: ApplicationHost) -> bool:
     """Whether `install` and `discard_staged` have nothing to do."""
     converged = _converged(node)
     for release in node.installed():
@@ -137,7 +137,7 @@ def is_installed(node: Node) -> bool:
     return True
 
 
-def stage(node: Node, release: str, settings: Settings) -> None:
+def stage(node: ApplicationHost, release: str, settings: Settings) -> None:
     """Keeps the settings for the release's next switch. A rollback sends only `secrets`."""
     node.require(release)
     tree = node.releases / release
@@ -150,7 +150,7 @@ def _is_interrupted(tree: Path) -> bool:
     return (tree / UNDO).exists() and (tree / STAGED).exists()
 
 
-def commit(node: Node, release: str) -> bool:
+def commit(node: ApplicationHost, release: str) -> bool:
     """Makes the staged settings the release's. Returns whether its running services must be reloaded."""
     tree, converged = node.releases / release, _converged(node)
     before, after = of_release(node, release), of_release(node, release, staged=True)
@@ -170,11 +170,11 @@ def commit(node: Node, release: str) -> bool:
     return release == node.current and _is_interrupted(tree)
 
 
-def finish(node: Node, release: str) -> None:
+def finish(node: ApplicationHost, release: str) -> None:
     _write(node.releases / release / STAGED, None)
 
 
-def revert(node: Node, release: str) -> bool:
+def revert(node: ApplicationHost, release: str) -> bool:
     """Reverts the last change of the current release's settings. Returns whether there was one."""
     tree = node.releases / release
     undo = _read(tree / UNDO)
@@ -187,14 +187,14 @@ def revert(node: Node, release: str) -> bool:
     return bool(undo)
 
 
-def discard_staged(node: Node, keep: str = "") -> None:
+def discard_staged(node: ApplicationHost, keep: str = "") -> None:
     """So that no later switch applies the settings of a deploy that has failed."""
     for release in set(node.installed()) - {keep}:
         for name in (STAGED, UNDO):
             _write(node.releases / release / name, None)
 
 
-def listing(node: Node) -> dict[str, dict[str, str]]:
+def listing(node: ApplicationHost) -> dict[str, dict[str, str]]:
     """Digests of the settings that were last deployed or converged, and of those that run now."""
     deployed, current = _deployed(node), node.current
     is_known = current is not None and not _is_interrupted(node.releases / current)

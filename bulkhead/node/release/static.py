@@ -13,10 +13,10 @@ import pathlib
 import shutil
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 
 
-def require(node: Node, release: str, tree: pathlib.Path) -> None:
+def require(node: ApplicationHost, release: str, tree: pathlib.Path) -> None:
     """Rejects a release without the static directory, because its pages would have no styles."""
     if node.static and not (tree / "app" / node.static["directory"]).is_dir():
         raise Refusal(
@@ -25,22 +25,22 @@ def require(node: Node, release: str, tree: pathlib.Path) -> None:
         )
 
 
-def _newest_first(node: Node) -> list[str]:
+def _newest_first(node: ApplicationHost) -> list[str]:
     return sorted(node.installed(), key=node.received, reverse=True)
 
 
-def _merged(node: Node) -> pathlib.Path:
+def _merged(node: ApplicationHost) -> pathlib.Path:
     """The directory for today's releases and settings."""
     digests = [(release, node.require(release)["sha256"]) for release in _newest_first(node)]
     contents = json.dumps([node.static, digests], sort_keys=True)
     return node.directory / f"static-{hashlib.sha256(contents.encode()).hexdigest()[:12]}"
 
 
-def is_collected(node: Node) -> bool:
+def is_collected(node: ApplicationHost) -> bool:
     return node.target(node.static_link) == (_merged(node).name if node.static else None)
 
 
-def collect(node: Node) -> None:
+def collect(node: ApplicationHost) -> None:
     """Links the files of every release, the newest first, so that duplicate names resolve to the newest
     file."""
     if not node.static:
@@ -63,7 +63,7 @@ def collect(node: Node) -> None:
     remove_all_but(merged, node)
 
 
-def remove_all_but(made: pathlib.Path | None, node: Node) -> None:
+def remove_all_but(made: pathlib.Path | None, node: ApplicationHost) -> None:
     for other in node.directory.glob("static-*"):
         if other != made:
             shutil.rmtree(other)

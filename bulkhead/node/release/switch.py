@@ -9,12 +9,12 @@ from collections.abc import Collection
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import sync_directory
 from bulkhead.node.release import host, remove, services, settings, static, systemd, timers
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.reload import reload
 from bulkhead.node.release.services import KINDS, Pool, Process, Single
 
 
-def start(node: Node, release: str) -> None:
+def start(node: ApplicationHost, release: str) -> None:
     """Starts a release while the server is drained. It gets no requests until `switch`, which waits for it
     to be ready, or stops it if another release is chosen."""
     node.require(release)
@@ -27,7 +27,12 @@ def start(node: Node, release: str) -> None:
 
 
 def switch(
-    node: Node, release: str, sha256: str | None, later: Collection[str] = (), *, revert: bool = False
+    node: ApplicationHost,
+    release: str,
+    sha256: str | None,
+    later: Collection[str] = (),
+    *,
+    revert: bool = False,
 ) -> None:
     """Services of a kind in `later` stay on their release until the next switch."""
     record = node.require(release)
@@ -87,7 +92,7 @@ def switch(
     print(f"serving {release}", flush=True)
 
 
-def change_settings(node: Node, release: str, *, revert: bool) -> None:
+def change_settings(node: ApplicationHost, release: str, *, revert: bool) -> None:
     """Reloads the current release with its staged settings. Restores the old settings if that fails."""
     if revert:
         if settings.revert(node, release):
@@ -106,7 +111,7 @@ def change_settings(node: Node, release: str, *, revert: bool) -> None:
     settings.finish(node, release)
 
 
-def ensure(node: Node) -> None:
+def ensure(node: ApplicationHost) -> None:
     """Starts the current release and makes it the only one that starts at boot. The role calls this."""
     changed = remove.forget_services(node)
     changed = timers.ensure(node.timers) or changed
@@ -141,7 +146,7 @@ def move(link: pathlib.Path, release: str) -> None:
     os.replace(temporary, link)
 
 
-def missing_at_boot(node: Node, release: str, later: Collection[str] = ()) -> list[str]:
+def missing_at_boot(node: ApplicationHost, release: str, later: Collection[str] = ()) -> list[str]:
     started = host.enabled(node)
     return [
         service.unit(release)
@@ -150,7 +155,7 @@ def missing_at_boot(node: Node, release: str, later: Collection[str] = ()) -> li
     ]
 
 
-def enable_only(node: Node, release: str, later: Collection[str] = ()) -> bool:
+def enable_only(node: ApplicationHost, release: str, later: Collection[str] = ()) -> bool:
     """Makes this release the only one that starts at boot. Returns whether anything changed."""
     others = [
         service.unit(other)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pathlib
-import subprocess
 from collections.abc import Iterable
 
 from bulkhead.node.errors import Refusal
+from bulkhead.node.processes import capture
 
 BOOT_LINKS = pathlib.Path("/etc/systemd/system/multi-user.target.wants")
 POLL_SECONDS = 0.2  # polling interval
@@ -15,7 +15,7 @@ Properties = dict[str, str]
 
 
 def systemctl(*arguments: str, check: bool = True) -> str:
-    result = subprocess.run(["systemctl", *arguments], capture_output=True, text=True, check=False)
+    result = capture(["systemctl", *arguments])
     if check and result.returncode:
         raise Refusal(f"systemctl {' '.join(arguments)} failed: {result.stderr.strip()}")
     return result.stdout

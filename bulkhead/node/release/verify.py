@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import host, remove, settings, static, timers
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 
 
-def verify(node: Node) -> None:
+def verify(node: ApplicationHost) -> None:
     """Raises Refusal if `release settings` or `release ensure` would change anything."""
     differences = {
         "environment files": not settings.is_installed(node),

@@ -15,7 +15,7 @@ from bulkhead.node.volume_backup.settings import Settings, Store, Volume
 
 NOT_OF_THE_VOLUME = (RESTORED, "lost+found")
 PRUNE_SECONDS = 7 * DAY_SECONDS
-TELL_SECONDS = 20
+PROGRESS_SECONDS = 20
 
 
 class VolumeError(Exception):
@@ -95,7 +95,7 @@ def _send(settings: Settings, volume: Volume, store: Store, accept_deletions: bo
 
     def report(fraction: float) -> None:
         nonlocal reported_at
-        if time.monotonic() - reported_at > TELL_SECONDS:
+        if time.monotonic() - reported_at > PROGRESS_SECONDS:
             reported_at = time.monotonic()
             running = {"store": store.name, "since": at, "percent": int(100 * fraction)}
             state.note(volume.id, running=running)

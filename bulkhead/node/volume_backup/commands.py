@@ -25,11 +25,12 @@ import subprocess
 import sys
 
 from bulkhead.node.errors import REFUSED
+from bulkhead.node.processes import capture
 from bulkhead.node.volume_backup import back_up, drill, restoring, settings, state
 from bulkhead.node.volume_backup.restic import ResticError
 
 UNIT = "volume-backup@restore.service"
-WORDS = ("due", "now", "restore", "drill", "look", "begin", "status", "place")
+ACTIONS = ("due", "now", "restore", "drill", "look", "begin", "status", "place")
 EXPECTED = (ResticError, back_up.VolumeError, OSError, subprocess.SubprocessError)
 
 
@@ -49,15 +50,15 @@ def main(arguments: list[str]) -> int:
 
 
 def _action(text: str) -> str:
-    if text in WORDS or text.startswith(("now-", "accept-")):
+    if text in ACTIONS or text.startswith(("now-", "accept-")):
         return text
-    raise argparse.ArgumentTypeError(f"not one of {', '.join(WORDS)}, now-VOLUME, accept-VOLUME")
+    raise argparse.ArgumentTypeError(f"not one of {', '.join(ACTIONS)}, now-VOLUME, accept-VOLUME")
 
 
 def _dispatch(command: str, order: str | None) -> int:
     config = settings.load()
     if command == "look":
-        print(json.dumps(restoring.look(config)))
+        print(json.dumps(restoring.inspect(config)))
     elif command == "begin":
         return begin(str(order))
     elif command == "status":
@@ -109,13 +110,13 @@ def begin(order: str) -> int:
 
 def _is_active() -> bool:
     command = ["systemctl", "show", "--property=ActiveState", "--value", UNIT]
-    active_state = subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
+    active_state = capture(command, check=True).stdout.strip()
     return active_state in ("activating", "active", "deactivating")
 
 
-def restore(found: settings.Settings) -> int:
+def restore(configuration: settings.Settings) -> int:
     try:
-        restoring.restore(found, restoring.order())
+        restoring.restore(configuration, restoring.order())
     except EXPECTED as error:
         state.note(restoring.STATE, phase="failed", error=str(error))
         print(error, file=sys.stderr)

@@ -13,10 +13,11 @@ import json
 import os
 import shutil
 import struct
-import subprocess
 from collections.abc import Iterable, Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
+
+from bulkhead.node.processes import capture
 
 GIT, HG = "git", "hg"
 GIT_LOCKS = ("HEAD.lock", "packed-refs.lock", "config.lock", "shallow.lock")
@@ -214,7 +215,7 @@ def check(top: Path, repository: References) -> None:
         run(["hg", "-R", root, "verify", "--quiet"])
 
 
-def run(words: list[str]) -> None:
+def run(arguments: list[str]) -> None:
     environment = {
         "PATH": "/usr/bin:/bin",
         "LANG": "C.UTF-8",
@@ -228,9 +229,7 @@ def run(words: list[str]) -> None:
         "HGRCPATH": "",
         "HGRCSKIPREPO": "1",
     }
-    result = subprocess.run(
-        words, env=environment, capture_output=True, text=True, errors="replace", check=False
-    )
+    result = capture(arguments, env=environment, errors="replace")
     if result.returncode:
         lines = (
             result.stderr.strip() or result.stdout.strip() or f"exit code {result.returncode}"

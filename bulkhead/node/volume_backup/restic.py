@@ -60,19 +60,19 @@ class Snapshot:
         return next((path for path in self.paths if path.endswith(".references")), "")
 
 
-def snapshot_of(found: dict[str, Any]) -> Snapshot:
-    summary = found.get("summary", {})
+def snapshot_of(data: dict[str, Any]) -> Snapshot:
+    summary = data.get("summary", {})
     return Snapshot(
-        id=found["id"],
-        at=_seconds(found["time"]),
-        paths=tuple(found["paths"]),
+        id=data["id"],
+        at=_seconds(data["time"]),
+        paths=tuple(data["paths"]),
         files=summary.get("total_files_processed", 0),
         size=summary.get("total_bytes_processed", 0),
-        parent=found.get("parent", ""),
+        parent=data.get("parent", ""),
         inherited_files=max(summary.get("files_changed", 0) + summary.get("files_unmodified", 0) - 1, 0),
-        accepted=ACCEPTED in found.get("tags", ()),
-        original=found.get("original", ""),
-        ended=_seconds(summary.get("backup_end", found["time"])),
+        accepted=ACCEPTED in data.get("tags", ()),
+        original=data.get("original", ""),
+        ended=_seconds(summary.get("backup_end", data["time"])),
     )
 
 
@@ -105,10 +105,10 @@ class Restic:
         return ["restic", "--json", WAIT, *self._options, *arguments]
 
     def run(
-        self, *words: str, accept: Sequence[int] = (0,), seconds: float | None = None
+        self, *arguments: str, accept: Sequence[int] = (0,), seconds: float | None = None
     ) -> subprocess.CompletedProcess[str]:
         with subprocess.Popen(
-            self._command(*words),
+            self._command(*arguments),
             env=self._environment,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
@@ -122,7 +122,7 @@ class Restic:
                 _, errors = process.communicate()
                 cause = reason(errors).rpartition("retrying after ")[2]
                 raise ResticError(f"no response within {seconds:.0f} s: {cause}") from None
-        result = subprocess.CompletedProcess(words, process.returncode, output, errors)
+        result = subprocess.CompletedProcess(arguments, process.returncode, output, errors)
         if result.returncode not in accept:
             raise ResticError(reason(result.stderr or result.stdout))
         return result
@@ -144,7 +144,7 @@ class Restic:
         self,
         at: float,
         references: Path,
-        tell: Callable[[float], None],
+        report_progress: Callable[[float], None],
         *,
         parent: Snapshot | None = None,
         accepted: bool = False,
@@ -174,7 +174,7 @@ class Restic:
             assert process.stdout is not None
             for message in _messages(process.stdout):
                 if message.get("message_type") == "status":
-                    tell(float(message.get("percent_done", 0)))
+                    report_progress(float(message.get("percent_done", 0)))
                 elif message.get("message_type") in ("error", "exit_error"):
                     errors.append(_error_text(message))
         # Files may be deleted while restic reads the volume.

@@ -177,7 +177,7 @@ def place(settings: Settings, wanted: Order) -> str:
 # --- for operators ------------------------------------------------------------------------------------------
 
 
-def look(settings: Settings) -> dict[str, Any]:
+def inspect(settings: Settings) -> dict[str, Any]:
     """The volumes of this host and their snapshots."""
     stores = {volume.id: {"stores": _stores(settings, volume)} for volume in settings.volumes}
     become(settings.user)

@@ -35,8 +35,8 @@ def read(name: str) -> dict[str, Any]:
         return {}
 
 
-def write(name: str, **found: Any) -> None:
-    replace(DIRECTORY / f"{name}.json", json.dumps(found))
+def write(name: str, **fields: Any) -> None:
+    replace(DIRECTORY / f"{name}.json", json.dumps(fields))
 
 
 def note(name: str, **changes: Any) -> None:

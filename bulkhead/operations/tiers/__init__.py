@@ -1,1 +1,4 @@
-"""How the hosts of each tier leave service and return. catalog.py lists them all."""
+"""What each tier can do: leave service and return, report its health, and change its members.
+
+catalog.py registers them.
+"""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
 from typing import Protocol
@@ -12,9 +12,17 @@ from bulkhead.cluster.programs import Program
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, FailedError, RefusedError
-from bulkhead.operations.databases.hold import Redirect, clients_held
-from bulkhead.operations.facade import Remote
-from bulkhead.operations.tiers.base import START_SECONDS, STATUS, Report, Service, wait_until_passes
+from bulkhead.operations.skeleton.facade import Remote
+from bulkhead.operations.skeleton.membership import Membership
+from bulkhead.operations.skeleton.service import (
+    START_SECONDS,
+    STATUS,
+    LiveTier,
+    Report,
+    Service,
+    wait_until_passes,
+)
+from bulkhead.operations.tiers.load_balancers.hold import Redirect, clients_held
 
 MEMBER = Program("valkey-member")
 STATUS_SECONDS = 10.0
@@ -27,7 +35,7 @@ START = "systemctl start valkey-server.service"
 class Caches(Protocol):
     """The cache hosts. Tests have a fake."""
 
-    def members(self, hosts: Iterable[str]) -> Mapping[str, valkey.Member]: ...
+    def members(self, hosts: Iterable[str]) -> Mapping[str, valkey.CacheMember]: ...
 
     def requests_held(self) -> AbstractContextManager[Redirect]: ...
 
@@ -39,9 +47,9 @@ class Caches(Protocol):
 class RealCaches(Remote):
     group = "caches"
 
-    def members(self, hosts: Iterable[str]) -> Mapping[str, valkey.Member]:
+    def members(self, hosts: Iterable[str]) -> Mapping[str, valkey.CacheMember]:
         """The state of each host that responds."""
-        states = self._connections.each(
+        states = self._connections.map_hosts(
             [self._hosts[name] for name in hosts],
             lambda host: valkey.parse(MEMBER.json(self._connections, host, "status", seconds=STATUS_SECONDS)),
         )
@@ -108,3 +116,19 @@ class CacheService(Service):
 
     def _primaries(self, hosts: Iterable[str]) -> list[str]:
         return [name for name, member in self._caches.members(hosts).items() if member.leads]
+
+
+class CacheMembership(Membership):
+    """Valkey has no member list: any host that follows the lease in etcd is a member."""
+
+    group = "caches"
+
+    def check_data(self, leaving: Collection[str]) -> None:
+        super().check_data(leaving)
+        staying = [node for node in self.survey.nodes_of(self.group) if node.host not in leaving]
+        if not any(node.cache and node.cache.in_sync for node in staying):
+            raise RefusedError(f"No other cache host has the data of {listed(leaving)}.", hint=STATUS)
+
+
+def service(tier: LiveTier) -> Service:
+    return CacheService(tier.hosts, RealCaches(*tier.access))

@@ -1,36 +1,42 @@
-"""The tiers of a running cluster, for operations that take hosts out of service."""
+"""Registers how the hosts of each tier leave service, and how they join and leave the cluster."""
 
 from __future__ import annotations
 
-from dataclasses import replace
-from functools import partial
+from collections.abc import Callable, Mapping
 
-from bulkhead.cluster.cloud import public_balancer
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.config.background import needs_workers
 from bulkhead.config.inventory import Inventory
-from bulkhead.config.tiers import CONVERGE_ORDER, Tier
-from bulkhead.operations.databases.members import RealMembers
-from bulkhead.operations.deploy.cluster import RealDeployCluster
-from bulkhead.operations.drain.worker_cluster import RealWorkerCluster
-from bulkhead.operations.facade import Remote
-from bulkhead.operations.failover.balancers import RealLoadBalancers
-from bulkhead.operations.tiers.app_servers import AppServerService
-from bulkhead.operations.tiers.base import Service, UnitService
-from bulkhead.operations.tiers.brokers import BrokerService, RealBrokers
-from bulkhead.operations.tiers.caches import CacheService, RealCaches
-from bulkhead.operations.tiers.databases import DatabaseService
-from bulkhead.operations.tiers.load_balancers import LoadBalancerService
-from bulkhead.operations.tiers.own_addresses import OwnAddressService, RealOwnAddresses
-from bulkhead.operations.tiers.workers import WorkerService
+from bulkhead.config.tiers import CONVERGE_ORDER
+from bulkhead.operations.skeleton.membership import Membership
+from bulkhead.operations.skeleton.service import LiveTier, Service
+from bulkhead.operations.tiers import backups, caches, filers, monitors, witnesses
+from bulkhead.operations.tiers.app_servers import service as app_servers
+from bulkhead.operations.tiers.app_servers.membership import AppServers
+from bulkhead.operations.tiers.brokers import service as brokers
+from bulkhead.operations.tiers.brokers.membership import BrokerMembership
+from bulkhead.operations.tiers.databases import service as databases
+from bulkhead.operations.tiers.databases.membership import DatabaseMembership
+from bulkhead.operations.tiers.load_balancers import service as load_balancers
+from bulkhead.operations.tiers.load_balancers.membership import LoadBalancers
+from bulkhead.operations.tiers.workers import service as workers
+from bulkhead.operations.tiers.workers.membership import Workers
 
-# The impact on clients of restarting a tier that has no drain.
-NOTICES = {
-    "filers": "Requests and tasks that use a filer's volumes wait while it restarts.",
-    "backups": "A backup that runs while its backup host restarts fails, and is retried.",
-    "monitors": "A monitor's charts have a gap while it restarts. A sole monitor also sends no heartbeat.",
+# In the order in which the services of a removed host stop: clients before their dependencies.
+CATALOG: Mapping[type[Membership], Callable[[LiveTier], Service]] = {
+    monitors.Monitors: monitors.service,
+    LoadBalancers: load_balancers.service,
+    witnesses.Witnesses: witnesses.service,
+    AppServers: app_servers.service,
+    Workers: workers.service,
+    filers.Filers: filers.service,
+    caches.CacheMembership: caches.service,
+    BrokerMembership: brokers.service,
+    DatabaseMembership: databases.service,
+    backups.Builders: LiveTier.without_drain,
+    backups.Backups: backups.service,
 }
+MEMBERSHIPS = tuple(CATALOG)
 
 
 def services_of(
@@ -39,33 +45,9 @@ def services_of(
     """The tiers that have hosts, in the order in which a host leaves them: clients before their dependencies.
 
     `drain_seconds` limits the wait for a load balancer's connections."""
-    access = inventory, connections, actions
-
-    def service(tier: Tier, hosts: list[str]) -> Service:
-        match tier.group:
-            case "load_balancers" if inventory.serves_own_addresses:
-                return OwnAddressService(inventory, RealOwnAddresses(*access), seconds=drain_seconds)
-            case "load_balancers":
-                addresses, cloud = inventory.virtual_addresses, partial(public_balancer, inventory)
-                return LoadBalancerService(
-                    hosts, addresses, RealLoadBalancers(*access), cloud, seconds=drain_seconds
-                )
-            case "app_servers":
-                return AppServerService(hosts, RealDeployCluster(*access, inventory.checked_application()))
-            case "workers" if needs_workers(inventory.application):
-                return WorkerService(hosts, RealWorkerCluster(*access))
-            case "caches":
-                return CacheService(hosts, RealCaches(*access))
-            case "brokers":
-                return BrokerService(hosts, RealBrokers(*access))
-            case "databases":
-                return DatabaseService(hosts, RealMembers(*access))
-            case "witnesses":  # `status` does not require this unit, which older versions did not install
-                tier = replace(tier, units=("bulkhead-address-witness.service",))
-        return UnitService(tier, hosts, Remote(*access), NOTICES.get(tier.group, ""))
-
+    services = {membership.group: service for membership, service in CATALOG.items()}
     return [
-        service(tier, hosts)
+        services[tier.group](LiveTier(tier, hosts, (inventory, connections, actions), drain_seconds))
         for tier in reversed(CONVERGE_ORDER)
         if (hosts := [host.name for host in inventory.hosts(tier.group)])
     ]

@@ -12,10 +12,11 @@ import testinfra
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
-from bulkhead.operations.drills.lab import Nodes
-from bulkhead.status.backups import view
-from bulkhead.status.facts import Facts, look
+from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.status.facts import probe_hosts
+from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Finding, Judge
+from bulkhead.status.tiers.databases.backups import view
 from tests import scenario
 from tests.scenario import wait_until
 
@@ -101,7 +102,7 @@ def work(kind: str = "due") -> None:
 
 def findings() -> dict[tuple[str, str], Finding]:
     """The backup findings of `bulkhead status`, by code and subject."""
-    nodes = look(environment(), connections, environment().hosts("databases"), patient=True)
+    nodes = probe_hosts(environment(), connections, environment().hosts("databases"), patient=True)
     judge = Judge(environment(), Facts(seconds=0, nodes=nodes, answers={}))
     view(judge)
     return {(finding.code, finding.subject): finding for finding in judge.findings}

@@ -20,9 +20,9 @@ from backups import (
 from bulkhead.cluster.haproxy import RuntimeApi
 from bulkhead.cluster.lock import Actions
 from bulkhead.errors import FailedError
-from bulkhead.operations.databases.hold import hold
-from bulkhead.operations.databases.members import RealMembers
-from bulkhead.operations.databases.switchover import Switchover, hand_over
+from bulkhead.operations.tiers.databases.members import RealMembers
+from bulkhead.operations.tiers.databases.switchover import Switchover, hand_over
+from bulkhead.operations.tiers.load_balancers.hold import hold
 from tests.scenario import wait_until
 
 PAUSE_SECONDS = 3

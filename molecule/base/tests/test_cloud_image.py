@@ -11,7 +11,7 @@ import pytest
 import testinfra.host
 from test_operators import ssh
 
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 
 ROOT = Path(__file__).resolve().parents[3]
 STATE = Path(os.environ["BULKHEAD_STATE"])

@@ -4,7 +4,7 @@ import pytest
 from workers import Cluster, wait_until
 
 from bulkhead.config.inventory import Host
-from bulkhead.operations.deploy.release import Release
+from bulkhead.operations.releases.manifest import Release
 from tests.scenario import SOAK, only_long
 
 testinfra_hosts = ["local://"]

@@ -4,7 +4,7 @@ import shlex
 
 from workers import Cluster
 
-from bulkhead.operations.deploy.release import Release
+from bulkhead.operations.releases.manifest import Release
 
 testinfra_hosts = ["local://"]
 

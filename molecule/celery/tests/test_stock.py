@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 from workers import STATE, Cluster, wait_until
 
-from bulkhead.operations.deploy.release import Release
+from bulkhead.operations.releases.manifest import Release
 from tests.scenario import only_long
 
 testinfra_hosts = ["local://"]

@@ -9,7 +9,7 @@ import pytest
 from workers import PATIENCE_SECONDS, Cluster, wait_until
 
 from bulkhead.config.inventory import Host
-from bulkhead.operations.deploy.release import Release
+from bulkhead.operations.releases.manifest import Release
 from tests.scenario import only_long, shortened
 
 testinfra_hosts = ["local://"]

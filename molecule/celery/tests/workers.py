@@ -18,9 +18,9 @@ from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Host
 from bulkhead.config.places import FILES
 from bulkhead.errors import HostError
-from bulkhead.operations.deploy.build import find_or_build
-from bulkhead.operations.deploy.release import Release, path_on_node
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.releases.build.run import find_or_build
+from bulkhead.operations.releases.manifest import Release, path_on_node
+from bulkhead.operations.skeleton.containers import Nodes
 
 PROGRAM = "/usr/local/lib/bulkhead/release"
 STATE = Path(os.environ["BULKHEAD_STATE"])
@@ -180,7 +180,7 @@ class Cluster:
         try:
             yield
         finally:
-            self.nodes.mend(host.name)
+            self.nodes.repair(host.name)
             self.wait_reachable(host)
 
     @contextmanager

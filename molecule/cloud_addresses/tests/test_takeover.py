@@ -18,14 +18,14 @@ import pytest
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import VirtualAddress
 from bulkhead.node import probes
-from bulkhead.operations.drills import picture
-from bulkhead.operations.drills.lab import Nodes
-from bulkhead.operations.drills.load import NEW, Sample
-from bulkhead.operations.drills.recording import PacketPath, Recording, gaps
-from bulkhead.operations.drills.watch import ClaimReader
-from bulkhead.operations.failover import handover
-from bulkhead.operations.failover.balancers import HandOverState
-from bulkhead.operations.failover.move import Move
+from bulkhead.operations.commands.drills import picture
+from bulkhead.operations.commands.drills.load import NEW, Sample
+from bulkhead.operations.commands.drills.recording import PacketPath, Recording, gaps
+from bulkhead.operations.commands.drills.watch import ClaimReader
+from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.operations.tiers.load_balancers import handover
+from bulkhead.operations.tiers.load_balancers.balancers import HandOverState
+from bulkhead.operations.tiers.load_balancers.move import Move
 
 LAB = "bulkhead-cloud-addresses"
 BALANCERS = ("lb1", "lb2")
@@ -121,7 +121,7 @@ class Watched:
         owned = {vip.name: struck for vip in ADDRESSES}
         self.recording = Recording(ADDRESSES, BALANCERS, struck, owned, moments=("fault", "healed"))
         self.samples: list[Sample] = []
-        self.words: list[Any] = []
+        self.claims: list[Any] = []
         self.stop = threading.Event()
         self.readers = [
             subprocess.Popen(
@@ -162,7 +162,7 @@ class Watched:
         assert process.stdout
         process.stdin.write(probes.source("owned").encode())
         process.stdin.close()
-        reader = ClaimReader(BALANCERS[number], {vip.address for vip in ADDRESSES}, self.words)
+        reader = ClaimReader(BALANCERS[number], {vip.address for vip in ADDRESSES}, self.claims)
         for line in process.stdout:
             reader.receive(line)
 
@@ -185,7 +185,7 @@ class Watched:
         for process in self.readers:
             process.kill()
             process.wait()
-        self.recording.samples, self.recording.words = self.samples, self.words
+        self.recording.samples, self.recording.claims = self.samples, self.claims
         lines = map(json.loads, on("vpc", "cat /run/vpc/paths").splitlines())
         self.recording.reached = [PacketPath(at, address, host) for at, address, host in lines]
 

@@ -11,8 +11,8 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.etcd import Etcd, encode
 from bulkhead.cluster.lock import KEY
 from bulkhead.config.inventory import Inventory, load
-from bulkhead.operations.drills.lab import Nodes
-from bulkhead.operations.drills.load import Load, everything
+from bulkhead.operations.commands.drills.load import Load, everything
+from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.status.facts import gather
 from bulkhead.status.view import View, view
 from tests.scenario import wait_until
@@ -68,12 +68,12 @@ def require_nothing_lost(load: Load) -> None:
         r" | cut -c 8- | sed -E 's/^(.{250}).+(.{250})$/\1 ... \2/' | tail -n 40"
     )
     with Connections() as fresh:
-        journals = fresh.each(
+        journals = fresh.map_hosts(
             environment().everyone.values(),
             lambda host: f"{host.name}:\n{fresh.run(host, command, check=False).stdout}",
             timeout_seconds=30,  # a host that was broken on purpose may never respond
         )
-    lines = [load.told, "journals around the first loss:", *map(str, journals.values())]
+    lines = [load.summary, "journals around the first loss:", *map(str, journals.values())]
     raise AssertionError("\n".join(lines))
 
 

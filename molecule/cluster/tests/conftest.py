@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from breaking import api_token, fail_back, wait_until_healthy
 
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 
 pytest_plugins = ["tests.infra.conftest"]
 

@@ -13,8 +13,8 @@ from pathlib import Path
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import project
-from bulkhead.operations.deploy.build import find_or_build
-from bulkhead.operations.deploy.source import source_files
+from bulkhead.operations.releases.build.run import find_or_build
+from bulkhead.operations.releases.build.source import source_files
 
 STATE = Path(os.environ["BULKHEAD_STATE"])
 

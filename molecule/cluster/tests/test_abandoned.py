@@ -5,7 +5,7 @@ from typing import Any
 
 from breaking import free_lock, start
 
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 from tests.abandoned import require_evacuation_survives_its_controller, require_push_survives_its_server
 from tests.forge import Forge, Person
 from tests.scenario import only_soak

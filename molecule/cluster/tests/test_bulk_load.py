@@ -9,7 +9,7 @@ from breaking import PACE, on_node, require_nothing_lost
 from test_failures import WRITES_WITHIN_SECONDS, Writer, repositories
 
 from bulkhead.config.inventory import Inventory
-from bulkhead.operations.drills.load import Load, everything
+from bulkhead.operations.commands.drills.load import Load, everything
 from bulkhead.status.outside import client_context
 from tests.bulk_load import leave_standbys_behind
 from tests.scenario import only_long, wait_until
@@ -38,6 +38,6 @@ def test_no_committed_row_and_no_reader_is_lost_in_a_bulk_load(
         writer.stop.set()
         thread.join(timeout=30)
     lost = set(writer.acknowledged) - repositories(outside, addresses[0])
-    print(f"{leader} lost: {len(writer.acknowledged)} rows acknowledged, {len(lost)} lost; {readers.told}")
+    print(f"{leader} lost: {len(writer.acknowledged)} rows acknowledged, {len(lost)} lost; {readers.summary}")
     assert lost == set()
     require_nothing_lost(readers)

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from breaking import PACE, connections, environment, require_nothing_lost, status
 
-from bulkhead.operations.drills.load import KEPT, NEW, Client, Load, everything
-from bulkhead.status.facts import look
+from bulkhead.operations.commands.drills.load import KEPT, NEW, Client, Load, everything
+from bulkhead.status.facts import probe_hosts
 from bulkhead.status.outside import client_context
 from tests.scenario import only_long, only_soak, wait_until
 
@@ -30,7 +30,7 @@ def never_down(inventory: Any) -> Iterator[None]:
     """Checks that no load balancer marks a server of the pool as down during the test."""
     started = time.monotonic()
     yield
-    balancers = look(environment(), connections, list(inventory.hosts("load_balancers")), patient=True)
+    balancers = probe_hosts(environment(), connections, list(inventory.hosts("load_balancers")), patient=True)
     for name, node in balancers.items():
         assert node.haproxy is not None, name
         for server in node.haproxy.backend(f"pool_{POOL}").values():
@@ -68,7 +68,7 @@ def test_requests_queue_when_the_pool_is_saturated(inventory: Any, public_addres
             lambda: time.monotonic() - started > BUSY_SECONDS, BUSY_SECONDS, "the end of the busy period"
         )
     slowest = max(sample.milliseconds for sample in short.samples) / 1000
-    print(f"{message}\n{long.told}\n{short.told}; the slowest took {slowest:.1f} s")
+    print(f"{message}\n{long.summary}\n{short.summary}; the slowest took {slowest:.1f} s")
     require_nothing_lost(short)
     require_nothing_lost(long)
     assert slowest <= pool["queue_timeout_seconds"]
@@ -149,7 +149,7 @@ def test_slow_clients_do_not_affect_other_requests(inventory: Any, public_addres
     ):
         wait_until(lambda: load.requests > 100, 60, "100 requests from other clients")
         assert status().busy == {}
-    print(load.told)
+    print(load.summary)
     require_nothing_lost(load)
     # The application refuses a form without a token once it has received the whole form.
     assert {response.split()[1] for response in responses} == {b"403"}

@@ -11,7 +11,7 @@ from breaking import on_node, require_nothing_lost, status, users, wait_for_load
 
 from bulkhead.config import secrets
 from bulkhead.config.inventory import load as load_inventory
-from bulkhead.operations.drills.load import WRITE, Client, Load, everything
+from bulkhead.operations.commands.drills.load import WRITE, Client, Load, everything
 from tests.scenario import CONVERGE_SECONDS, only_long
 
 SECRETS_FILE = Path(os.environ["BULKHEAD_STATE"]) / "inventory/group_vars/all/secrets.yml"
@@ -29,7 +29,7 @@ def test_a_switchover_refuses_no_request(inventory, token, fab):
         wait_for_load(load)
         result = fab("db.switchover", "--yes")
     assert result.returncode == 0, result.stdout + result.stderr
-    print(result.stdout, load.told)
+    print(result.stdout, load.summary)
     assert status().database.leader != old
     require_nothing_lost(load)
 
@@ -73,7 +73,7 @@ def test_every_password_changes_and_no_request_fails(inventory, token, first_sec
         wait_until_healthy(60)  # operations still log in before the converge
         output += bulkhead("converge")
         wait_until_healthy(120)
-    print(output, load.told)
+    print(output, load.summary)
     require_nothing_lost(load)
 
     new = secrets.read(SECRETS_FILE)

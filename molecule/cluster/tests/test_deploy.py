@@ -35,9 +35,9 @@ from bulkhead.cluster.lock import LEASE_SECONDS
 from bulkhead.cluster.traffic import Traffic
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.places import project
-from bulkhead.operations.deploy.facts import gather
-from bulkhead.operations.drills.lab import Nodes
-from bulkhead.operations.drills.load import REQUEST_SECONDS, Load, Sample
+from bulkhead.operations.commands.drills.load import REQUEST_SECONDS, Load, Sample
+from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.operations.tiers.application.facts import gather
 from tests.forge import Forge, Person
 from tests.scenario import LONG, only_long, only_soak, shortened, wait_until
 from tests.trees import Tree, pushing
@@ -73,7 +73,7 @@ class Running:
         self.process.wait()
 
     @property
-    def told(self) -> str:
+    def summary(self) -> str:
         return "".join(self.lines)
 
     def until(self, pattern: str) -> None:
@@ -83,7 +83,7 @@ class Running:
             self.lines.append(line)
             if re.search(pattern, line):
                 return
-        pytest.fail(f"the operation ended without {pattern!r}:\n{self.told}")
+        pytest.fail(f"the operation ended without {pattern!r}:\n{self.summary}")
 
     def end(self) -> int:
         assert self.process.stdout
@@ -181,7 +181,7 @@ def requests_only(cluster: Cluster) -> Iterator[None]:
 def load(inventory: Inventory, token: str) -> Iterator[Load]:
     user_load = users(inventory, token)
     yield user_load
-    print(f"\n{user_load.told}")
+    print(f"\n{user_load.summary}")
 
 
 # --- a good release -----------------------------------------------------------------------------------------
@@ -202,7 +202,7 @@ def test_deploy_rollback_and_deploy_again_lose_nothing(
         with users(cluster.inventory, token) as load, pushing(trees, clone=True):
             cluster.done(*arguments)
             cluster.require_healthy(release)
-        print(load.told)
+        print(load.summary)
         require_nothing_lost(load)
         responses += load.releases
     for tree in trees:
@@ -332,7 +332,7 @@ def test_deploy_to_a_single_server_loses_no_request(cluster: Cluster, load: Load
         for host in others:
             cluster.done("undrain", host, "--yes")
     require_nothing_lost(load)
-    assert (single, after) in load.releases, load.told
+    assert (single, after) in load.releases, load.summary
     assert not re.search(rf"{single}: drained", output), "draining the only server would cause downtime"
     for host in others:
         assert host not in {server for server, _ in load.releases}, f"{host} was drained by an operator"
@@ -353,8 +353,8 @@ def test_concurrent_deploy_is_refused_and_ctrl_c_cancels(cluster: Cluster, load:
         for _ in range(2):
             first.process.send_signal(signal.SIGINT)
             time.sleep(0.5)  # the operator's second keystroke; there is no condition to wait for
-        assert first.end() == CANCELLED, first.told
-        assert "bulkhead deploy --resume" in first.told
+        assert first.end() == CANCELLED, first.summary
+        assert "bulkhead deploy --resume" in first.summary
         cluster.done("rollback", before, "--yes")
     require_nothing_lost(load)
     cluster.require_healthy(before)
@@ -391,7 +391,7 @@ def test_deploy_survives_load_balancer_reloads_restarts_and_a_crash(
             on_node(balancer, "sudo systemctl restart haproxy")
         killed = time.time()
         nodes.kill(victim)
-        assert running.end() == 0, running.told
+        assert running.end() == 0, running.summary
     print(f"{load.requests} requests, lost {load.lost}, longest without an answer {load.longest_gap:.1f} s")
     for loss in load.losses:
         # A restart or crash of a load balancer cuts connections, regardless of the deploy. A reload cuts
@@ -434,15 +434,15 @@ def test_deploy_rolls_back_when_an_app_server_dies_during_a_batch(
 ) -> None:
     before, after = cluster.release(), cluster.other()
     with load, deploying(cluster, after, rf"({'|'.join(cluster.servers)}): ready") as running:
-        finished = next(host for host in cluster.servers if f"{host}: ready" in running.told)
+        finished = next(host for host in cluster.servers if f"{host}: ready" in running.summary)
         victim = next(host for host in cluster.servers if host != finished)
         running.until(rf"{victim}: switching")
         killed = time.time()
         nodes.kill(victim)
         code = running.end()
-    print(running.told)
-    assert code in (4, ROLLED_BACK), running.told
-    assert f"NOT SERVING {victim}" in running.told, "the final message must name the host"
+    print(running.summary)
+    assert code in (4, ROLLED_BACK), running.summary
+    assert f"NOT SERVING {victim}" in running.summary, "the final message must name the host"
     for loss in load.losses:
         require_during_fault(loss, killed)
     others = cluster.nodes - {victim}
@@ -495,15 +495,15 @@ def test_bad_release_is_rolled_back_automatically(flaw: str, cluster: Cluster, l
         f"the release answered from {sorted(canaries)}"
     )
     if flaw in UNSEEN:
-        assert canaries == set(), load.told
+        assert canaries == set(), load.summary
         require_nothing_lost(load)
         return
-    assert len(canaries) == 1, load.told
+    assert len(canaries) == 1, load.summary
     assert {request.server for request in failures} <= canaries, (
         "a server that was not the canary failed as well"
     )
     answered = sum(count for (_, release), count in load.releases.items() if release == bad)
-    assert load.lost <= answered + len(failures), load.told
+    assert load.lost <= answered + len(failures), load.summary
     for loss in load.losses:
         # A response that HAProxy sends for a dead server names no release.
         assert loss.release in (bad, ""), str(loss)

@@ -8,8 +8,8 @@ from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.lock import locked
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.tiers import ARCHIVE_PORT
-from bulkhead.operations.deploy.distribution import Distribution, Payload
-from bulkhead.operations.deploy.store import file_digest
+from bulkhead.operations.releases.store.distribution import Distribution, Payload
+from bulkhead.operations.releases.store.local import file_digest
 from tests.scenario import only_long, wait_until
 
 BYTES = 1_000_000_000
@@ -34,13 +34,13 @@ def test_large_archive_is_uploaded_once_for_five_hosts(inventory: Inventory, tmp
             def run(host: Host) -> str:
                 return connections.run(host, command, timeout_seconds=300).stdout.strip()
 
-            return list(answers_of(connections.each(hosts, run), doing=command).values())
+            return list(answers_of(connections.map_hosts(hosts, run), doing=command).values())
 
         distribution = Distribution(connections, actions, payload, [host.name for host in hosts])
         listeners = f"ss -Hltne 'sport = :{ARCHIVE_PORT.first}'"
         started = time.monotonic()
         try:
-            answers_of(connections.each(hosts, distribution.deliver), doing="The distribution")
+            answers_of(connections.map_hosts(hosts, distribution.deliver), doing="The distribution")
             print(f"\n1 GB reached five hosts in {time.monotonic() - started:.0f} s")
             digests = on_all(f"sha256sum {TARGET} | cut -d' ' -f1")
             assert any(on_all(listeners))

@@ -12,7 +12,7 @@ import pytest
 from breaking import wait_until_healthy
 
 from bulkhead.config.places import project
-from bulkhead.operations.drills.faults import FAULTS
+from bulkhead.operations.commands.drills.faults import FAULTS
 from tests.scenario import only_long, wait_until
 
 SECONDS = 4
@@ -20,7 +20,7 @@ DRAIN = "--drain-deadline=2"  # database sessions never close by themselves
 # A dead controller's lock expires with its lease. test_lock waits for a lease of full length.
 LEASE_SECONDS = 30
 WITH_SHORT_LEASE = f"""\
-from bulkhead import lock
+from bulkhead.cluster import lock
 lock.LEASE_SECONDS = {LEASE_SECONDS}
 from fabric.main import program
 program.run()"""

@@ -28,9 +28,9 @@ from test_failures import Writer, answers, repositories
 from watching import Gaps, Owners
 
 from bulkhead.config.inventory import Inventory, VirtualAddress
-from bulkhead.operations.drills.lab import Nodes
-from bulkhead.operations.drills.load import Load
-from bulkhead.operations.failover.balancers import HAND_OVER, HOLD_DIRECTORY
+from bulkhead.operations.commands.drills.load import Load
+from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.operations.tiers.load_balancers.balancers import HAND_OVER, HOLD_DIRECTORY
 from bulkhead.status.outside import client_context, public_name
 from tests.flood import flood
 from tests.scenario import SOAK, only_long, only_soak, shortened, stays, wait_until
@@ -158,10 +158,10 @@ def test_planned_failover_and_failback_lose_no_request(
             lost += load.lost
             hold_invariants(fab)
     print(f"{rounds} times there and back: {requests} requests, {streams} streams, lost {lost}")
-    print(owners.told(started))
+    print(owners.summary(started))
     assert streams >= 2 * rounds, "too few long responses for a meaningful result"
     for address in public(inventory):
-        assert owners.both_seconds(address.name) < LOOK_SECONDS, owners.told(started)
+        assert owners.both_seconds(address.name) < LOOK_SECONDS, owners.summary(started)
 
 
 @only_long  # planned moves with all kinds of clients run in each form
@@ -225,7 +225,7 @@ def test_load_balancer_maintenance_loses_no_request(
     with loads() as load:
         wait_for_load(load)
         output = done(fab, name, host, f"--drain-deadline={DEADLINE}", "--yes")
-    print(load.told)
+    print(load.summary)
     assert f"Done: {host}. Every virtual IP is back on its owner." in output
     require_nothing_lost(load)
 
@@ -256,9 +256,9 @@ def test_hand_over_expires_when_its_controller_dies(
         free_lock(inventory)
         # The kept address outlives the rest by 5 s, and a hold expires 10 s after it was set.
         took = wait_until(lambda: left_on(balancers) == {}, SHORT_DEADLINE + MOVED_SECONDS, "nothing is left")
-    print(f"nothing left {took:.1f} s after the controller was killed; {load.told}")
+    print(f"nothing left {took:.1f} s after the controller was killed; {load.summary}")
     # No controller asked keep-alive clients to reconnect, so their connections were cut at the deadline.
-    assert {loss.kind for loss in load.losses} <= {"kept", "write"}, load.told
+    assert {loss.kind for loss in load.losses} <= {"kept", "write"}, load.summary
     hold_invariants(fab)
 
 
@@ -314,16 +314,16 @@ def test_vips_fail_over_quickly_after_a_fault(
             if fault == "frozen":
                 nodes.thaw(victim)
                 time.sleep(LASTS_SECONDS)  # check that it takes no address back
-                assert victim not in owners.now(address.name), owners.told(started)
+                assert victim not in owners.now(address.name), owners.summary(started)
             worst = {vip.name: gaps.longest_of(vip.name) for vip in public(inventory)}
-        print(f"{victim}, {fault}: longest time without an answer {worst}\n{owners.told(started)}")
+        print(f"{victim}, {fault}: longest time without an answer {worst}\n{owners.summary(started)}")
         assert max(worst.values()) < GAP_SECONDS
         for checked_vip in inventory.virtual_addresses:
-            assert len(owners.now(checked_vip.name)) == 1, owners.told(started)
-            assert owners.both_seconds(checked_vip.name) < both, owners.told(started)
+            assert len(owners.now(checked_vip.name)) == 1, owners.summary(started)
+            assert owners.both_seconds(checked_vip.name) < both, owners.summary(started)
         with loads() as after:
             wait_for_load(after)
-        assert after.lost == 0, f"requests failed after the recovery: {after.told}"
+        assert after.lost == 0, f"requests failed after the recovery: {after.summary}"
     finally:
         if command:
             on_node(victim, REPAIR)
@@ -361,12 +361,12 @@ def test_partition_between_the_load_balancers_loses_no_request(
             time.sleep(2 * LASTS_SECONDS)  # check that nothing moves
             during = {vip.name: owners.now(vip.name) for vip in inventory.virtual_addresses}
         time.sleep(LASTS_SECONDS)  # nothing may move when the partition heals either
-    print(f"cut between {' and '.join(balancers)}:\n{owners.told(started)}")
+    print(f"cut between {' and '.join(balancers)}:\n{owners.summary(started)}")
     for checked_vip in inventory.virtual_addresses:
-        assert during[checked_vip.name] == owners.now(checked_vip.name) == (checked_vip.owner,), owners.told(
-            started
+        assert during[checked_vip.name] == owners.now(checked_vip.name) == (checked_vip.owner,), (
+            owners.summary(started)
         )
-        assert owners.both_seconds(checked_vip.name) < BOTH_SECONDS, owners.told(started)
+        assert owners.both_seconds(checked_vip.name) < BOTH_SECONDS, owners.summary(started)
     require_nothing_lost(load)
 
 
@@ -395,9 +395,9 @@ def test_isolated_load_balancer_gives_up_its_vips(
             )
             time.sleep(LASTS_SECONDS)  # check that the state is stable
         time.sleep(LASTS_SECONDS)  # the address must not move back by itself
-    print(f"{isolated} hears nobody:\n{owners.told(started)}")
+    print(f"{isolated} hears nobody:\n{owners.summary(started)}")
     assert owners.now(address.name) == tuple(host for host in balancers if host != isolated)
-    assert owners.both_seconds(address.name) < BOTH_SECONDS, owners.told(started)
+    assert owners.both_seconds(address.name) < BOTH_SECONDS, owners.summary(started)
 
 
 @only_long
@@ -414,8 +414,10 @@ def test_cpu_load_moves_no_vip(owners: Owners, balancers: list[str]) -> None:
         finally:
             for host in balancers:
                 on_node(host, "sudo systemctl stop bulkhead-busy")
-    print(f"both cores busy on {' and '.join(balancers)}, {owners.samples} samples:\n{owners.told(started)}")
-    assert not owners.moved(), owners.told(started)
+    print(
+        f"both cores busy on {' and '.join(balancers)}, {owners.samples} samples:\n{owners.summary(started)}"
+    )
+    assert not owners.moved(), owners.summary(started)
 
 
 @only_long
@@ -448,8 +450,8 @@ def test_connection_flood_moves_no_vip(
             stays(lambda: not owners.moved(), 2 * LASTS_SECONDS, "no address moves")
         with loads() as after:
             wait_for_load(after)
-    print(f"flood of connections:\n{owners.told(started)}\nafterwards {after.told}")
-    assert not owners.moved(), owners.told(started)
+    print(f"flood of connections:\n{owners.summary(started)}\nafterwards {after.summary}")
+    assert not owners.moved(), owners.summary(started)
     require_nothing_lost(after)
 
 
@@ -478,6 +480,6 @@ def test_full_disk_moves_no_vip(inventory: Inventory, loads: Callable[[], Load],
         with full(victim):
             assert "100%" in on_node(victim, "df --output=pcent /run")
             stays(lambda: not owners.moved(), 2 * LASTS_SECONDS, "no address moves")
-    print(f"no room left on {victim}:\n{owners.told(started)}\n{load.told}")
-    assert not owners.moved(), owners.told(started)
+    print(f"no room left on {victim}:\n{owners.summary(started)}\n{load.summary}")
+    assert not owners.moved(), owners.summary(started)
     require_nothing_lost(load)

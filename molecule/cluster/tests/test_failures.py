@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from breaking import on_node, require_nothing_lost
 
-from bulkhead.operations.drills.load import Load, everything
+from bulkhead.operations.commands.drills.load import Load, everything
 from bulkhead.status.outside import client_context
 from tests.scenario import only_long, only_soak, shortened, wait_until
 
@@ -78,7 +78,7 @@ def test_lost_database_connections_fail_no_read(
     )
     with Load(inventory, everything([vip.address for vip in public_addresses])) as load:
         terminated = on_node(leader, "sudo -u postgres psql --no-align --tuples-only", given=end_all).split()
-    print(f"connections ended: {', '.join(terminated)}; {load.told}")
+    print(f"connections ended: {', '.join(terminated)}; {load.summary}")
     assert sum(map(int, terminated)) > 20
     require_nothing_lost(load)
 
@@ -157,6 +157,6 @@ def test_loss_of_the_primary_loses_no_committed_row_and_fails_no_read(
     present = repositories(outside, public_addresses[0].address)
     lost = [name for name in writer.acknowledged if name not in present]
     print(f"{leader} lost: {len(writer.acknowledged)} rows acknowledged, {len(lost)} lost, gap {gap:.1f} s")
-    print(readers.told)
+    print(readers.summary)
     assert lost == []
     require_nothing_lost(readers)

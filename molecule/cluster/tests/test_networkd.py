@@ -6,7 +6,7 @@ from breaking import on_node, require_nothing_lost, users, wait_for_load
 from watching import Owners
 
 from bulkhead.config.inventory import Inventory
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 from tests.scenario import only_soak, stays, wait_until
 
 BEGIN_SECONDS = 10
@@ -28,5 +28,5 @@ def test_networkd_restart_moves_no_vip_and_loses_no_request(
         started = time.monotonic()
         on_node(owner, "sudo systemctl restart systemd-networkd")
         stays(lambda: not owners.moved(), LASTS_SECONDS, "no address moves")
-    print(f"networkd restarted on {owner}:\n{owners.told(started)}\n{load.told}")
+    print(f"networkd restarted on {owner}:\n{owners.summary(started)}\n{load.summary}")
     require_nothing_lost(load)

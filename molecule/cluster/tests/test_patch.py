@@ -24,7 +24,7 @@ from test_failures import Writer, repositories
 from test_operations import jobs, making_jobs, wait_done
 
 from bulkhead.config.places import project
-from bulkhead.operations.machine import STARTED
+from bulkhead.operations.skeleton.machine import STARTED
 from bulkhead.status.outside import client_context
 from tests.packages import NEEDS_REBOOT, PACKAGE, SERVICE, offer_upgrade
 from tests.scenario import only_long, only_soak, shortened, wait_until
@@ -65,7 +65,7 @@ def loaded(inventory, token):
     with users(inventory, token) as load:
         wait_for_load(load)
         yield
-    print(load.told)
+    print(load.summary)
     require_nothing_lost(load)
 
 
@@ -142,7 +142,7 @@ def test_dead_host_blocks_its_tier_only(nodes, fab):
 @only_soak  # the scenarios `three_hosts` and `monitors` reboot every host under load
 def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside, monkeypatch):
     # The load must outlast the patch.
-    monkeypatch.setattr("bulkhead.operations.drills.load.LONGEST_SECONDS", 2 * PATCH_SECONDS)
+    monkeypatch.setattr("bulkhead.operations.commands.drills.load.LONGEST_SECONDS", 2 * PATCH_SECONDS)
     hosts = list(inventory.everyone)
     for host in hosts:
         offer(host, NEEDS_REBOOT)

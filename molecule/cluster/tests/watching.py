@@ -105,7 +105,7 @@ class Owners(Beside):
         ends = [at for at, _ in changes[1:]] + [time.monotonic()]
         return sum(end - at for (at, owners), end in zip(changes, ends, strict=True) if len(owners) > 1)
 
-    def told(self, since: float) -> str:
+    def summary(self, since: float) -> str:
         return "\n".join(
             f"  {name}: "
             + ", ".join(f"{at - since:+.2f} s {'+'.join(owners) or 'nobody'}" for at, owners in changes)

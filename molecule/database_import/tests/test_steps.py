@@ -14,9 +14,10 @@ from typing import Any
 import pytest
 from test_import import MEMBERS, OLD, SECRETS, STATE
 
+from bulkhead.cluster.programs import AS_POSTGRES
 from bulkhead.node import probes
 from bulkhead.node.database_import.objects import removal_statements
-from bulkhead.operations.database_import.cluster import PROGRAM, REFUSED
+from bulkhead.operations.commands.database_import.cluster import REFUSED
 from tests.scenario import only_long, wait_until
 
 pytestmark = only_long
@@ -80,7 +81,7 @@ class Pair:
             **settings,
         }
         program = probes.with_secrets("database_import", {"request": json.dumps(request)})
-        return run(self.primary, f"sudo sh -c '{PROGRAM}'", program)
+        return run(self.primary, f"sudo sh -c '{AS_POSTGRES}'", program)
 
     def step(self, step: str, **settings: Any) -> Any:
         result = self.attempt(step, **settings)

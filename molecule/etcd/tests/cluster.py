@@ -12,7 +12,7 @@ from typing import Any
 
 import yaml
 
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 from tests import scenario
 
 STATE = Path(os.environ["BULKHEAD_STATE"])

@@ -16,7 +16,7 @@ import yaml
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
 from bulkhead.config.places import project
-from bulkhead.operations.failover.balancers import HAND_OVER
+from bulkhead.operations.tiers.load_balancers.balancers import HAND_OVER
 from bulkhead.status import facts
 from tests.ports import open_ports, open_ports_command
 from tests.scenario import stays, wait_until
@@ -74,7 +74,7 @@ def echoes(connection: socket.socket) -> bool:
 def firewall_is_reported_on(host: str) -> bool | None:
     inventory = load()
     with Connections() as connections:
-        return facts.look(inventory, connections, [inventory.host(host)], patient=True)[host].firewall
+        return facts.probe_hosts(inventory, connections, [inventory.host(host)], patient=True)[host].firewall
 
 
 def owners(address: str) -> list[str]:

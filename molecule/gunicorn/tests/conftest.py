@@ -10,7 +10,7 @@ sys.path.insert(0, str(Path(__file__).parent))
 
 from releases import Cluster
 
-from bulkhead.operations.deploy.release import Release
+from bulkhead.operations.releases.manifest import Release
 
 
 @pytest.fixture(scope="session")

@@ -18,8 +18,8 @@ from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import FILES
 from bulkhead.errors import UnreachableError
-from bulkhead.operations.deploy.build import find_or_build
-from bulkhead.operations.deploy.release import Release, path_on_node
+from bulkhead.operations.releases.build.run import find_or_build
+from bulkhead.operations.releases.manifest import Release, path_on_node
 
 PROGRAM = "/usr/local/lib/bulkhead/release"
 STATE = Path(os.environ["BULKHEAD_STATE"])

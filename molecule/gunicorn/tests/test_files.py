@@ -7,7 +7,7 @@ import pytest
 from releases import Cluster
 from test_requests import THREADS, crowd, held, working
 
-from bulkhead.operations.deploy.release import Release
+from bulkhead.operations.releases.manifest import Release
 from tests.scenario import wait_until
 
 testinfra_hosts = ["local://"]

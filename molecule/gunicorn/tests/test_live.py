@@ -13,7 +13,7 @@ import pytest
 from releases import STATE, Cluster
 from test_requests import answered, held, queue
 
-from bulkhead.operations.deploy.release import Release
+from bulkhead.operations.releases.manifest import Release
 from tests.scenario import only_long, wait_until
 
 testinfra_hosts = ["local://"]

@@ -14,10 +14,10 @@ from releases import PROGRAM, Cluster
 
 from bulkhead.cluster.programs import BUSY
 from bulkhead.errors import FailedError
-from bulkhead.operations.deploy.build import find_or_build
-from bulkhead.operations.deploy.release import Release
-from bulkhead.operations.deploy.request import DeployRequest
-from bulkhead.operations.deploy.run import operate
+from bulkhead.operations.commands.deploy.request import DeployRequest
+from bulkhead.operations.commands.deploy.run import operate
+from bulkhead.operations.releases.build.run import find_or_build
+from bulkhead.operations.releases.manifest import Release
 from tests.scenario import SOAK, converge, shortened, wait_until
 
 testinfra_hosts = ["local://"]

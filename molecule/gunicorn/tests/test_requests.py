@@ -18,8 +18,8 @@ from releases import Cluster
 
 from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host
-from bulkhead.operations.deploy.release import Release
-from bulkhead.status.facts import look
+from bulkhead.operations.releases.manifest import Release
+from bulkhead.status.facts import probe_hosts
 from tests.scenario import wait_until
 
 testinfra_hosts = ["local://"]
@@ -80,7 +80,7 @@ def test_requests_wait_while_all_threads_are_busy_and_the_server_stays_up(cluste
             wait_until(lambda: queue(cluster, "checks:web", "BACKEND", "hrsp_2xx") > before + 3, 40, "checks")
             assert health(cluster) == "UP"
             assert not short.done()
-            status = look(cluster.inventory, cluster.connections, [cluster.app])["app1"].busy["web"]
+            status = probe_hosts(cluster.inventory, cluster.connections, [cluster.app])["app1"].busy["web"]
             assert status.waiting == 2 * THREADS
         assert short.result() == ["200"] * THREADS
         assert busy.result() == ["200"] * 2 * THREADS

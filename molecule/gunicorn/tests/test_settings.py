@@ -8,10 +8,11 @@ from releases import Cluster
 
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import RolledBackError
-from bulkhead.operations.deploy.request import DeployRequest
-from bulkhead.operations.deploy.run import operate
+from bulkhead.operations.commands.deploy.request import DeployRequest
+from bulkhead.operations.commands.deploy.run import operate
 from bulkhead.status.drift import drift
-from bulkhead.status.facts import Facts, look
+from bulkhead.status.facts import probe_hosts
+from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Judge
 from tests.scenario import converge, only_long
 
@@ -46,7 +47,7 @@ def values(cluster: Cluster, *names: str) -> list[str]:
 
 
 def hints(cluster: Cluster, inventory: Inventory) -> list[str]:
-    nodes = look(inventory, cluster.connections, [inventory.host("app1")], patient=True)
+    nodes = probe_hosts(inventory, cluster.connections, [inventory.host("app1")], patient=True)
     judge = Judge(inventory, Facts(seconds=0, nodes=nodes, answers={}))
     drift(judge)
     return [finding.hint for finding in judge.findings]

@@ -8,7 +8,7 @@ import pytest
 from releases import Cluster
 
 from bulkhead.config.places import FILES
-from bulkhead.operations.deploy.build import find_or_build
+from bulkhead.operations.releases.build.run import find_or_build
 from tests.scenario import only_long
 from tests.sources import package, repository, submodule, write
 

@@ -9,8 +9,8 @@ from bulkhead.cluster.cloud import Plan, Provider
 from bulkhead.cluster.patroni import PSQL
 from bulkhead.config import inventory
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations.cloud import run as cloud
-from bulkhead.operations.machine import STARTED
+from bulkhead.operations.commands.cloud import run as cloud
+from bulkhead.operations.skeleton.machine import STARTED
 from tests.lab_operator import (
     RECOVERY_SECONDS,
     STATE,

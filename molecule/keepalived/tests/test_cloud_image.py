@@ -39,7 +39,7 @@ def test_vips_stay_and_no_connection_breaks(command: str) -> None:
     assert clients.streams
     assert all_on("vrrp1")
     assert transitions()[0] == before, "keepalived changed its state"
-    assert Pair().tell()["vrrp1"].missing == ()
+    assert Pair().hand_over_states()["vrrp1"].missing == ()
     on("vrrp1", "bash -c 'exec 3<>/dev/tcp/127.0.0.1/8405'")
 
 

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from bulkhead.cluster.waiting import poll_until
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 
 nodes = ("vrrp1", "vrrp2")
 addresses = {

@@ -31,15 +31,15 @@ from test_failover import (
 )
 
 from bulkhead.config.inventory import VirtualAddress
-from bulkhead.operations.failover import handover
-from bulkhead.operations.failover.balancers import (
+from bulkhead.operations.tiers.load_balancers import handover
+from bulkhead.operations.tiers.load_balancers.balancers import (
     HAND_OVER,
     HOLD_SECONDS,
     HandOverState,
     OpenConnections,
     parse,
 )
-from bulkhead.operations.failover.move import Move
+from bulkhead.operations.tiers.load_balancers.move import Move
 from tests.scenario import SOAK
 
 __all__ = ["repaired"]  # the fixture of the other file is used here too
@@ -55,11 +55,11 @@ SHORT_SECONDS = 3
 
 @dataclass
 class Pair:
-    """The load balancer interface of bulkhead.operations.failover.handover, on the scenario's hosts."""
+    """The load balancer interface of handover.py, on the scenario's hosts."""
 
     before_hold: Callable[[], object] = lambda: None
 
-    def tell(self) -> Mapping[str, HandOverState]:
+    def hand_over_states(self) -> Mapping[str, HandOverState]:
         return {node: parse(json.loads(on(node, f"{HAND_OVER} tell"))) for node in nodes}
 
     def connections(self, hosts: Collection[str]) -> Mapping[str, OpenConnections]:
@@ -109,14 +109,14 @@ def move_of(name: str, source: str) -> Move:
 def hand_over(name: str, source: str, seconds: int = 60, pair: Any = None) -> None:
     """`pair` is a Pair, which implements only the load balancer methods that a move needs."""
     pair = pair or Pair()
-    handover.move(move_of(name, source), pair.tell(), list(nodes), pair, seconds=seconds)
+    handover.move(move_of(name, source), pair.hand_over_states(), list(nodes), pair, seconds=seconds)
 
 
-def finish(name: str, source: str, seconds: float) -> handover.Left:
+def finish(name: str, source: str, seconds: float) -> handover.CutConnections:
     """After `hand_over`: waits for the old owner's connections."""
     pair: Any = Pair()
     moves = {name: (move_of(name, source), time.monotonic() + seconds)}
-    (left,) = handover.finish(moves, pair.tell(), pair, print)
+    (left,) = handover.finish(moves, pair.hand_over_states(), pair, print)
     return left
 
 
@@ -189,7 +189,7 @@ def clean() -> Iterator[None]:
 
 
 def nothing_stays() -> bool:
-    states = Pair().tell()
+    states = Pair().hand_over_states()
     held = [on(node, "ls /run/keepalived/hold") for node in nodes]
     return not any((*held, *(state.kept or state.carried for state in states.values())))
 

@@ -17,7 +17,7 @@ from bulkhead.cluster import lock
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.etcd import Etcd
 from bulkhead.cluster.monitors import monitors_of
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 from scripts.alert_reference import PIPELINE_SECONDS, alerts
 from tests.alert_faults import (
     WITHOUT_VIPS,

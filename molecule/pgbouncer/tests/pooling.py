@@ -17,10 +17,11 @@ import yaml
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
 from bulkhead.config.places import project
-from bulkhead.status.database import database
-from bulkhead.status.facts import Facts, look
+from bulkhead.status.facts import probe_hosts
+from bulkhead.status.host_facts import Facts
 from bulkhead.status.hosts import failed_units
 from bulkhead.status.judge import Finding, Judge
+from bulkhead.status.tiers.databases.members import database
 from tests import scenario
 from tests.scenario import wait_until
 
@@ -96,7 +97,7 @@ def retire() -> None:
 def findings() -> list[Finding]:
     """The findings of `bulkhead status` for the database hosts."""
     inventory = load()
-    nodes = look(inventory, Connections(), inventory.hosts("databases"), patient=True)
+    nodes = probe_hosts(inventory, Connections(), inventory.hosts("databases"), patient=True)
     judge = Judge(inventory, Facts(seconds=0, nodes=nodes, answers={}))
     failed_units(judge)
     database(judge)

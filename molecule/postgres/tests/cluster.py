@@ -18,10 +18,11 @@ import yaml
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
 from bulkhead.config.places import FILES
-from bulkhead.operations.drills.lab import Nodes
-from bulkhead.status.database import database
-from bulkhead.status.facts import Facts, look
+from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.status.facts import probe_hosts
+from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Finding, Judge
+from bulkhead.status.tiers.databases.members import database
 from tests import scenario
 from tests.numbered_rows import Rows, written
 from tests.scenario import wait_until
@@ -91,7 +92,7 @@ connections = Connections()  # shared by all polls
 
 def findings() -> dict[tuple[str, str], Finding]:
     """The database findings of `bulkhead status`, by code and subject."""
-    nodes = look(environment(), connections, environment().hosts("databases"), patient=True)
+    nodes = probe_hosts(environment(), connections, environment().hosts("databases"), patient=True)
     if any(node.unreachable for node in nodes.values()):
         connections.close()  # the connection to a restarted host is stale
     judge = Judge(environment(), Facts(seconds=0, nodes=nodes, answers={}))

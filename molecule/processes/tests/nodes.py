@@ -12,7 +12,7 @@ from bulkhead.cluster.connections import Connections, Result
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Host
 from bulkhead.errors import Error, HostError
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 from tests.scenario import wait_until
 
 PROGRAM = "/usr/local/lib/bulkhead/release"
@@ -88,7 +88,9 @@ class Cluster:
             self.node(host, "; ".join(commands))
 
     def switch(self, release: str) -> None:
-        results = self.connections.each(self.workers, lambda host: self.program(host, f"switch {release}"))
+        results = self.connections.map_hosts(
+            self.workers, lambda host: self.program(host, f"switch {release}")
+        )
         for result in results.values():
             if isinstance(result, Error):
                 raise result

@@ -19,7 +19,7 @@ from typing import Any
 import testinfra
 import yaml
 
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 from tests import scenario
 from tests.scenario import wait_until
 

@@ -7,7 +7,7 @@ import time
 
 from cluster import MEMBERS, NODES, ask, converge, node, numbering, started, times, wait_until_healthy
 
-from bulkhead.operations.tiers.brokers import PROGRAM
+from bulkhead.operations.tiers.brokers.service import PROGRAM
 from tests.scenario import only_long, wait_until
 
 HOME = "/var/lib/rabbitmq"

@@ -7,8 +7,8 @@ from typing import Any
 
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import FILES
-from bulkhead.operations.deploy.build import find_or_build
-from bulkhead.operations.deploy.release import Release, path_on_node
+from bulkhead.operations.releases.build.run import find_or_build
+from bulkhead.operations.releases.manifest import Release, path_on_node
 from tests.forge import PORT, STATE, Forge, Person
 
 __all__ = ["PORT", "PUBLIC", "Hosts", "Person", "wait_until"]

@@ -5,7 +5,7 @@ import socket
 import pytest
 from hosts import PORT, PUBLIC, Hosts, Person, wait_until
 
-from bulkhead.operations.deploy.release import Release
+from bulkhead.operations.releases.manifest import Release
 
 testinfra_hosts = ["local://"]
 

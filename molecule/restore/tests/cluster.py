@@ -20,9 +20,10 @@ from bulkhead.cluster.lock import KEY
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory as inventories
 from bulkhead.config.places import FILES, project
-from bulkhead.status.database import database
-from bulkhead.status.facts import Facts, look
+from bulkhead.status.facts import probe_hosts
+from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Judge
+from bulkhead.status.tiers.databases.members import database
 from tests.numbered_rows import Rows, written
 from tests.scenario import wait_until
 
@@ -70,10 +71,11 @@ def recreate(*hosts: str) -> None:
 def judged() -> tuple[str | None, Judge]:
     """Returns the primary if the cluster is healthy, and the status findings."""
     judge = Judge(
-        inventory, Facts(seconds=0, nodes=look(inventory, connections, [*MEMBERS.values()]), answers={})
+        inventory,
+        Facts(seconds=0, nodes=probe_hosts(inventory, connections, [*MEMBERS.values()]), answers={}),
     )
     view = database(judge)
-    is_healthy = view is not None and all(member.well for member in view.members)
+    is_healthy = view is not None and all(member.is_healthy for member in view.members)
     return (view.leader if view and is_healthy else None), judge
 
 

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from cluster import MEMBERS, bulkhead, connections, now, sql, wait_until_healthy
 
 from bulkhead.config.places import project
-from bulkhead.operations.restore.copy import SOCKET
+from bulkhead.operations.commands.restore.copy import SOCKET
 from tests.scenario import only_long
 
 pytestmark = only_long

@@ -7,7 +7,7 @@ import pytest
 
 from bulkhead.config import inventory
 from bulkhead.errors import RefusedError
-from bulkhead.operations.machine import STARTED
+from bulkhead.operations.skeleton.machine import STARTED
 from tests.health_checked_site import health
 from tests.lab_operator import STATE, bulkhead, container, findings, healthy_status, on, run, status
 from tests.load import Load

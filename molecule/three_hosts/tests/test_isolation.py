@@ -13,7 +13,7 @@ from bulkhead.config import inventory
 from bulkhead.config.inventory import Host
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import CommandError
-from bulkhead.operations.deploy import build_unit
+from bulkhead.operations.releases.build import unit as build_unit
 from tests.lab_operator import STATE, bulkhead, healthy_status, on, run, status, take_backup
 from tests.load import Load
 from tests.scenario import only_long, wait_until

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bulkhead.operations.new.survey import ADD_USER
+from bulkhead.projects.new.survey import ADD_USER
 from tests.provider_firewall import filtered
 
 STATE = Path(os.environ["BULKHEAD_STATE"])

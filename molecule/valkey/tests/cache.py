@@ -13,10 +13,11 @@ import yaml
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
-from bulkhead.operations.drills.lab import Nodes
-from bulkhead.status.caches import caches
-from bulkhead.status.facts import Facts, look
+from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.status.facts import probe_hosts
+from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Judge
+from bulkhead.status.tiers.caches import caches
 from tests import scenario
 from tests.scenario import wait_until
 
@@ -126,7 +127,7 @@ def podman(action: str, member: str) -> None:
 
 def findings() -> list[str]:
     """The cache findings of `bulkhead status`."""
-    nodes = look(environment(), connections, environment().hosts("caches"), patient=True)
+    nodes = probe_hosts(environment(), connections, environment().hosts("caches"), patient=True)
     judge = Judge(environment(), Facts(seconds=0, nodes=nodes, answers={}))
     caches(judge)
     return [finding.what for finding in judge.findings]

@@ -13,9 +13,10 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.config.inventory import load
 from bulkhead.config.places import project
-from bulkhead.operations.base import Operation
-from bulkhead.operations.volume_backups.recover import recover_volumes
-from bulkhead.status.facts import Facts, look
+from bulkhead.operations.commands.volume_backups.recover import recover_volumes
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.status.facts import probe_hosts
+from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Finding, Judge
 from bulkhead.status.volume_backups import view
 from tests import scenario
@@ -120,7 +121,7 @@ def recover(at: datetime | None = None) -> str:
 
 def findings() -> dict[tuple[str, str], Finding]:
     """The backup findings of `bulkhead status`, by code and subject."""
-    nodes = look(environment, connections, list(environment.everyone.values()), patient=True)
+    nodes = probe_hosts(environment, connections, list(environment.everyone.values()), patient=True)
     judge = Judge(environment, Facts(seconds=0, nodes=nodes, answers={}))
     view(judge)
     return {(finding.code, finding.subject): finding for finding in judge.findings}

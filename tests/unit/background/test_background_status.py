@@ -15,12 +15,13 @@ from rich.console import Console
 from bulkhead.config.inventory import Inventory, from_data
 from bulkhead.errors import FailedError, RefusedError
 from bulkhead.node.application.process import RUNS
-from bulkhead.operations.base import Operation
-from bulkhead.operations.drain import worker_cluster
-from bulkhead.operations.drain.worker import run_drain, run_undrain
-from bulkhead.operations.drain.worker_cluster import Tier
-from bulkhead.operations.maintenance.workers import run_restart
-from bulkhead.status.facts import Node, Release, TimerState, parse_node
+from bulkhead.operations.commands.drain.worker import run_drain, run_undrain
+from bulkhead.operations.commands.maintenance.workers import run_restart
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.workers import cluster
+from bulkhead.operations.tiers.workers.cluster import Tier
+from bulkhead.status.facts import parse_node
+from bulkhead.status.host_facts import HostFacts, Release, TimerState
 from bulkhead.status.render import render
 from bulkhead.status.view import View, view
 
@@ -45,7 +46,7 @@ def inventory(**variables: Any) -> Inventory:
     return from_data(data, sources="inventories/example")
 
 
-def working(host: str, **changes: Any) -> Node:
+def working(host: str, **changes: Any) -> HostFacts:
     unit = f"forge-process-bot@{RELEASE}.service"
     release = Release(
         current=RELEASE, previous=None, running={},
@@ -53,14 +54,14 @@ def working(host: str, **changes: Any) -> Node:
         timers={"report": TimerState(waits=True, runs=False, last=LAST)},
         said={unit: RUNS if host == "worker1" else f"standby: worker1 {RUNS}"},
     )  # fmt: skip
-    return Node(host, failed_units=(), release=replace(release, **changes))
+    return HostFacts(host, failed_units=(), release=replace(release, **changes))
 
 
-def drained(host: str) -> Node:
+def drained(host: str) -> HostFacts:
     return working(host, processes={}, singles={}, said={}, drained=DRAINED)
 
 
-def see(**nodes: Node) -> View:
+def see(**nodes: HostFacts) -> View:
     return view(inventory(), facts(TIERS, **{name: working(name) for name in TIERS["workers"]} | nodes))
 
 
@@ -137,7 +138,7 @@ def test_unfinished_run_is_running_or_interrupted() -> None:
 
 
 def test_only_hosts_with_work_need_a_release() -> None:
-    empty = Node("worker2", failed_units=(), release=Release(current=None, previous=None, running={}))
+    empty = HostFacts("worker2", failed_units=(), release=Release(current=None, previous=None, running={}))
     assert codes(see(worker2=empty)) == [("worker_release_missing", "worker2")]
     idle = from_data(listing(TIERS), sources="inventories/example")
     nodes = {name: replace(empty, host=name) for name in TIERS["workers"]}
@@ -168,7 +169,7 @@ class Workers:
         self.nodes = {name: working(name) for name in TIERS["workers"]}
         self.done: list[str] = []
 
-    def look(self) -> tuple[Mapping[str, Node], None]:
+    def inspect(self) -> tuple[Mapping[str, HostFacts], None]:
         return self.nodes, None
 
     def drain(self, host: str) -> str:
@@ -191,8 +192,8 @@ class Workers:
 
 @pytest.fixture
 def workers(monkeypatch: pytest.MonkeyPatch) -> Workers:
-    monkeypatch.setattr(worker_cluster, "SETTLE_SECONDS", 0)
-    monkeypatch.setattr(worker_cluster, "POLL_SECONDS", 0)
+    monkeypatch.setattr(cluster, "SETTLE_SECONDS", 0)
+    monkeypatch.setattr(cluster, "POLL_SECONDS", 0)
     return Workers()
 
 

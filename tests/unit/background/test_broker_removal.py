@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from cluster_fakes import TIERS, facts, tiers
 
-from bulkhead.operations.hosts import brokers
+from bulkhead.operations.tiers.brokers import membership
 
 
 def test_replicas_are_removed_again_after_an_election(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(brokers, "POLL_SECONDS", 0)
+    monkeypatch.setattr(membership, "POLL_SECONDS", 0)
     outputs = [
         "mail\t3\terror: cluster_change_not_permitted",
         "own\t1\terror: the last node cannot be removed",
@@ -30,5 +30,5 @@ def test_replicas_are_removed_again_after_an_election(monkeypatch: pytest.Monkey
     )
     nodes = [facts(TIERS).nodes[name] for name in TIERS["brokers"]]
     survey: Any = SimpleNamespace(names=TIERS.get, nodes_of=lambda _group: nodes)
-    brokers.Brokers(survey).remove(peers, "mq3")
+    membership.BrokerMembership(survey).remove(peers, "mq3")
     assert changes == ["shrink", "shrink", "forget_cluster_node"]

@@ -11,16 +11,16 @@ from cluster_fakes import TIERS, all_queues, broker_cluster, facts, gone, outdat
 
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, HostError, RefusedError
-from bulkhead.operations.base import Operation
-from bulkhead.operations.maintenance.brokers import run
-from bulkhead.operations.tiers import brokers
-from bulkhead.operations.tiers.brokers import NotNowError
-from bulkhead.status.facts import Node
+from bulkhead.operations.commands.maintenance.brokers import run
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.brokers import service
+from bulkhead.operations.tiers.brokers.service import NotNowError
+from bulkhead.status.host_facts import HostFacts
 
 NAMES = TIERS["brokers"]
 
 
-def cluster_nodes(**changes: Any) -> dict[str, Node]:
+def cluster_nodes(**changes: Any) -> dict[str, HostFacts]:
     """The brokers as all of them see the cluster; keywords go to broker_cluster."""
     healthy = facts(TIERS).nodes
     return {name: replace(healthy[name], broker=broker_cluster(name, **changes)) for name in NAMES}
@@ -28,12 +28,12 @@ def cluster_nodes(**changes: Any) -> dict[str, Node]:
 
 class Cluster:
     def __init__(self) -> None:
-        self.nodes: dict[str, Node] = cluster_nodes()
+        self.nodes: dict[str, HostFacts] = cluster_nodes()
         self.restarted: list[str] = []
         self.failing: dict[str, BaseException] = {}
         self.after: Callable[[str], None] = lambda _host: None
 
-    def look(self) -> Mapping[str, Node]:
+    def inspect(self) -> Mapping[str, HostFacts]:
         return self.nodes
 
     def restart(self, host: str) -> None:
@@ -48,7 +48,7 @@ class Cluster:
 
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
-    monkeypatch.setattr(brokers, "SETTLE_SECONDS", 0)
+    monkeypatch.setattr(service, "SETTLE_SECONDS", 0)
     return Cluster()
 
 
@@ -85,7 +85,7 @@ def test_a_dry_run_changes_nothing(cluster: Cluster, inventory: Inventory, tmp_p
     [
         ({**cluster_nodes(), "mq2": gone("mq2")}, "mq2 is unreachable", "ssh mq2"),
         (
-            {**cluster_nodes(), "mq3": Node("mq3", unknown={"members": "connection refused"})},
+            {**cluster_nodes(), "mq3": HostFacts("mq3", unknown={"members": "connection refused"})},
             "mq3 does not respond (connection refused)",
             "rabbitmq-member revive",
         ),
@@ -102,7 +102,7 @@ def test_a_dry_run_changes_nothing(cluster: Cluster, inventory: Inventory, tmp_p
     ],
 )
 def test_unhealthy_cluster_is_refused(
-    nodes: dict[str, Node],
+    nodes: dict[str, HostFacts],
     expected_text: str,
     hint: str,
     cluster: Cluster,

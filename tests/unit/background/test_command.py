@@ -10,7 +10,7 @@ from cluster_fakes import inventory
 
 from bulkhead.config.inventory import Host
 from bulkhead.errors import SettingsError, UnreachableError
-from bulkhead.operations import command
+from bulkhead.operations.commands import app_run
 
 APPLICATION = {"name": "shop", "source": "../shop", "wsgi": "shop.wsgi:application"}
 
@@ -33,28 +33,28 @@ def down(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> set[str]:
     ssh.write_text('#!/bin/sh\nprintf "%s\\n" "$@"\nexit 5\n')
     ssh.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
-    monkeypatch.setattr(command, "cluster", cluster)
+    monkeypatch.setattr(app_run, "cluster", cluster)
     return silent
 
 
 def test_command_runs_on_first_reachable_host(down: set[str], capfd: pytest.CaptureFixture[str]) -> None:
     down.add("app1")
-    assert command.operate("python manage.py show 'two words'") == 5
+    assert app_run.operate("python manage.py show 'two words'") == 5
     *_, host, remote_command = capfd.readouterr().out.splitlines()
     assert host == "192.0.2.14"
     assert remote_command == "sudo /usr/local/lib/bulkhead/release run python manage.py show 'two words'"
 
 
 def test_command_runs_on_named_host(down: set[str], capfd: pytest.CaptureFixture[str]) -> None:
-    command.operate("env", "app1")
+    app_run.operate("env", "app1")
     assert "192.0.2.13" in capfd.readouterr().out.splitlines()
     with pytest.raises(SettingsError, match=r"db1 does not run the application.\n.*app1, app2"):
-        command.operate("env", "db1")
+        app_run.operate("env", "db1")
     down |= {"app1", "app2"}
     with pytest.raises(UnreachableError, match="app1"):
-        command.operate("env")
+        app_run.operate("env")
 
 
 def test_unclosed_quote_is_rejected() -> None:
     with pytest.raises(SettingsError, match="unclosed quote"):
-        command.operate("echo 'a")
+        app_run.operate("echo 'a")

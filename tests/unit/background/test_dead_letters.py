@@ -9,7 +9,7 @@ import pytest
 from bulkhead.cluster.dead_letters import DeadLetter
 from bulkhead.errors import SettingsError
 from bulkhead.node.probes.dead_letters import describe
-from bulkhead.operations.dead_letters import Selection
+from bulkhead.operations.commands.dead_letters import Selection
 
 LETTERS = [
     DeadLetter("1", "a1", "shop.mail", "", "mail", "rejected", 0),

@@ -31,7 +31,7 @@ import sys
 from bulkhead.node.application import command
 from bulkhead.node.application import process
 from bulkhead.node import lease
-command.LOOK_SECONDS = lease.RENEW_SECONDS = process.RENEW_SECONDS = 0.2
+command.POLL_SECONDS = lease.RENEW_SECONDS = process.RENEW_SECONDS = 0.2
 lease.TTL_SECONDS, process.END_SECONDS, process.KILL_SECONDS, process.READY_SECONDS = 7, 2, 4.5, 0.5
 lease.ANSWER_SECONDS = 5  # on a busy machine
 process.SETTINGS_FILE = sys.argv[1]

@@ -35,10 +35,11 @@ from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host
 from bulkhead.errors import RefusedError
 from bulkhead.status import queue_screen as command
-from bulkhead.status.facts import Facts, Node, look
-from bulkhead.status.queues import stuck
+from bulkhead.status.facts import probe_hosts
+from bulkhead.status.host_facts import Facts, HostFacts
 from bulkhead.status.render import render
-from bulkhead.status.view import ALL_WELL, OUTAGE, SOMETHING_WRONG, View, view
+from bulkhead.status.tiers.brokers.queues import stuck
+from bulkhead.status.view import DEGRADED, HEALTHY, OUTAGE, View, view
 
 LIMIT = 70
 
@@ -47,7 +48,7 @@ def see(gathered: Facts) -> View:
     return view(tiers(), gathered)
 
 
-def nodes(**changes: Any) -> dict[str, Node]:
+def nodes(**changes: Any) -> dict[str, HostFacts]:
     """The brokers, as all of them see the cluster."""
     healthy = facts(TIERS).nodes
     return {name: replace(healthy[name], broker=broker_cluster(name, **changes)) for name in TIERS["brokers"]}
@@ -105,7 +106,7 @@ def test_stuck_queue_detection(found: rabbitmq.Queue, cause: str | None, outage:
 def test_healthy_cluster_has_no_findings() -> None:
     seen = see(facts(TIERS))
     assert seen.findings == ()
-    assert seen.exit_code == ALL_WELL
+    assert seen.exit_code == HEALTHY
     text = shown(seen)
     for expected in ("BROKERS", "QUEUES", "WORKERS", "default, mail", "active", "standby", "HEALTHY"):
         assert expected in text
@@ -146,7 +147,7 @@ def test_unreachable_broker_is_one_finding_and_another_reports() -> None:
     text = shown(seen)
     assert "unreachable" in text
     assert "no, needed by default, mail, dead_letters" in " ".join(text.split())
-    assert command.view(tiers(), facts(TIERS, **{**two, "mq1": gone("mq1")})).told_by == "mq2"
+    assert command.view(tiers(), facts(TIERS, **{**two, "mq1": gone("mq1")})).reported_by == "mq2"
 
 
 def test_stopped_broker_is_a_finding() -> None:
@@ -156,7 +157,7 @@ def test_stopped_broker_is_a_finding() -> None:
     assert finding(seen, "service_stopped", "mq1", "rabbitmq-server.service").hint.endswith(
         "sudo systemctl start rabbitmq-server.service"
     )
-    assert seen.exit_code == SOMETHING_WRONG
+    assert seen.exit_code == DEGRADED
 
 
 def test_hung_broker_is_a_finding() -> None:
@@ -220,10 +221,10 @@ def test_lost_broker_quorum_is_an_outage() -> None:
     seen = see(facts(TIERS, **silent))
     # The workers still consume from the brokers, so only this command is cut off or slow.
     assert not finding(seen, "all_brokers_unreachable", "example").outage
-    assert seen.exit_code == SOMETHING_WRONG
+    assert seen.exit_code == DEGRADED
     statuses = {unit: "no broker: does not consume" for unit in said() if "queue" in unit}
     lost = {
-        name: Node(name, failed_units=(), release=worker_release(said={**said(), **statuses}))
+        name: HostFacts(name, failed_units=(), release=worker_release(said={**said(), **statuses}))
         for name in TIERS["workers"]
     }
     seen = see(facts(TIERS, **silent, **lost))
@@ -287,7 +288,7 @@ def test_larger_depth_wins_when_metrics_disagree() -> None:
     assert [queue.ready for queue in cluster.queues or ()] == [7]
 
 
-def at_the_load_balancers(**health: str) -> dict[str, Node]:
+def at_the_load_balancers(**health: str) -> dict[str, HostFacts]:
     healthy = facts(TIERS).nodes
     changed = [
         replace(server, health=health[server.name]) if server.name in health else server
@@ -315,7 +316,7 @@ def test_queue_without_consumers_is_an_outage() -> None:
 
 def test_hint_names_one_drained_worker() -> None:
     empty = nodes(queues=all_queues(mail={"consumers": 0}, default={"consumers": 0}))
-    both = {name: Node(name, failed_units=(), release=drained_release()) for name in TIERS["workers"]}
+    both = {name: HostFacts(name, failed_units=(), release=drained_release()) for name in TIERS["workers"]}
     seen = see(facts(TIERS, **empty, **both))
     assert finding(seen, "queue_no_consumer", "mail").hint == "bulkhead undrain worker1"
 
@@ -392,11 +393,11 @@ def test_table_shows_rates_and_age() -> None:
 
 
 def worker(**changes: Any) -> Facts:
-    return facts(TIERS, worker2=Node("worker2", failed_units=(), release=worker_release(**changes)))
+    return facts(TIERS, worker2=HostFacts("worker2", failed_units=(), release=worker_release(**changes)))
 
 
 def test_drained_host_names_the_operator() -> None:
-    seen = see(facts(TIERS, worker2=Node("worker2", failed_units=(), release=drained_release())))
+    seen = see(facts(TIERS, worker2=HostFacts("worker2", failed_units=(), release=drained_release())))
     problem = finding(seen, "worker_drained", "worker2", "ann@desk", "2026-11-22T20:00:00Z")
     assert problem.hint == "bulkhead undrain worker2"
     assert "DRAINED by ann@desk" in shown(seen)
@@ -451,8 +452,8 @@ def test_higher_fencing_token_wins() -> None:
 
 
 def test_timed_out_worker_may_hold_the_lease() -> None:
-    silent = Node("worker1", failed_units=(), late={"release": 2.5})
-    quiet = Node("worker2", failed_units=(), release=worker_release(said=said(scheduler="")))
+    silent = HostFacts("worker1", failed_units=(), late={"release": 2.5})
+    quiet = HostFacts("worker2", failed_units=(), release=worker_release(said=said(scheduler="")))
     seen = see(facts(TIERS, worker1=silent, worker2=quiet))
     assert seen.scheduler is None
     assert codes(seen) == [("host_timeout", "worker1")]
@@ -460,7 +461,9 @@ def test_timed_out_worker_may_hold_the_lease() -> None:
 
 def test_inactive_scheduler_is_a_finding() -> None:
     nobody = {
-        name: Node(name, failed_units=(), release=worker_release(said=said(scheduler="etcd does not answer")))
+        name: HostFacts(
+            name, failed_units=(), release=worker_release(said=said(scheduler="etcd does not answer"))
+        )
         for name in TIERS["workers"]
     }
     seen = see(facts(TIERS, **nobody))
@@ -491,7 +494,7 @@ def test_unlisted_queue_without_consumers_is_a_finding(ready: int, consumers: in
     celery = queue("celery", ready=ready, consumers=consumers)
     seen = see(broker_facts(queues=(*all_queues(), celery)))
     assert codes(seen) == [("queue_unlisted", "celery")] * found
-    assert seen.exit_code == (SOMETHING_WRONG if found else ALL_WELL)
+    assert seen.exit_code == (DEGRADED if found else HEALTHY)
 
 
 # --- bulkhead queues ----------------------------------------------------------------------------------------
@@ -518,7 +521,7 @@ def test_queues_command_agrees_with_status() -> None:
 
 def test_queues_command_on_a_healthy_cluster() -> None:
     seen = command.view(tiers(), of_brokers_and_workers(facts(TIERS)))
-    assert seen.exit_code == ALL_WELL
+    assert seen.exit_code == HEALTHY
     assert json.loads(json.dumps(seen.data()))["told_by"] == "mq1"
     assert "HEALTHY" in table(seen)
 
@@ -533,14 +536,14 @@ class Wire:
         self.sent[host.name] = (command, input)
         return Result('{"parts": {}, "errors": {}}', "", 0)
 
-    def each(self, hosts: list[Host], function: Any, **_options: Any) -> dict[str, Any]:
+    def map_hosts(self, hosts: list[Host], function: Any, **_options: Any) -> dict[str, Any]:
         return {host.name: function(host) for host in hosts}
 
 
 def test_password_is_sent_only_to_brokers_and_not_in_arguments() -> None:
     environment = tiers(rabbitmq_operator_password="a-secret-word")
     wire: Any = Wire()
-    look(environment, wire, list(environment.everyone.values()))
+    probe_hosts(environment, wire, list(environment.everyone.values()))
     assert not [host for host, (command, _) in wire.sent.items() if "a-secret-word" in command]
     assert {host for host, (_, program) in wire.sent.items() if "a-secret-word" in program} == set(
         TIERS["brokers"]

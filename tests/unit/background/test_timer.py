@@ -23,7 +23,7 @@ PROGRAM = """
 import sys
 from bulkhead.node.application import command
 from bulkhead.node.application import timer
-command.LOOK_SECONDS = 0.2
+command.POLL_SECONDS = 0.2
 timer.SETTINGS_FILE = sys.argv[1]
 sys.exit(timer.main(sys.argv[2:]))
 """

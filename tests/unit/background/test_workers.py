@@ -26,32 +26,32 @@ from cluster_fakes import (
 from bulkhead.cluster import rabbitmq
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, HostError, RefusedError, SettingsError
-from bulkhead.operations.base import Operation
-from bulkhead.operations.drain import worker_cluster
-from bulkhead.operations.drain.worker import run_drain, run_undrain
-from bulkhead.operations.drain.worker_cluster import SCHEDULER, Tier, last_of, serves
-from bulkhead.operations.maintenance.workers import run_restart
-from bulkhead.status.facts import Node, Release
+from bulkhead.operations.commands.drain.worker import run_drain, run_undrain
+from bulkhead.operations.commands.maintenance.workers import run_restart
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.workers import cluster as worker_cluster
+from bulkhead.operations.tiers.workers.cluster import SCHEDULER, Tier, last_of, serves
+from bulkhead.status.host_facts import HostFacts, Release
 
 BOTH = TIERS["workers"]
 TIER = Tier.of(tiers())
 
 
-def node(name: str, release: Release | None = None) -> Node:
-    return Node(host=name, release=release or worker_release())
+def node(name: str, release: Release | None = None) -> HostFacts:
+    return HostFacts(host=name, release=release or worker_release())
 
 
 class Cluster:
     tier = TIER
 
     def __init__(self) -> None:
-        self.nodes: dict[str, Node] = {name: node(name) for name in BOTH}
+        self.nodes: dict[str, HostFacts] = {name: node(name) for name in BOTH}
         self.brokers: rabbitmq.BrokerCluster | None = broker_cluster()
         self.done: list[str] = []
         self.failing: BaseException | None = None
         self.ignores_commands = False  # workers accept commands, but their reports do not show it
 
-    def look(self) -> tuple[Mapping[str, Node], rabbitmq.BrokerCluster | None]:
+    def inspect(self) -> tuple[Mapping[str, HostFacts], rabbitmq.BrokerCluster | None]:
         return self.nodes, self.brokers
 
     def _do(self, action: str, host: str, release: Release) -> str:
@@ -181,7 +181,7 @@ def test_interrupted_drain_resumes(cluster: Cluster, inventory: Inventory) -> No
 
 @pytest.mark.parametrize("other", [gone("worker2"), node("worker2", drained_release())])
 def test_draining_the_last_host_needs_the_last_flag(
-    other: Node, cluster: Cluster, inventory: Inventory, capsys: pytest.CaptureFixture[str]
+    other: HostFacts, cluster: Cluster, inventory: Inventory, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cluster.nodes["worker2"] = other
     with pytest.raises(RefusedError) as refused:
@@ -215,12 +215,17 @@ def test_draining_the_last_host_is_confirmed_by_name(
     [
         ("app1", node("worker1"), SettingsError, "Worker hosts: worker1, worker2"),
         ("worker1", gone("worker1"), RefusedError, "cannot be reached"),
-        ("worker1", Node("worker1", unknown={"release": "never converged"}), RefusedError, "never converged"),
+        (
+            "worker1",
+            HostFacts("worker1", unknown={"release": "never converged"}),
+            RefusedError,
+            "never converged",
+        ),
     ],
 )
 def test_a_host_that_cannot_be_drained(
     host: str,
-    there: Node,
+    there: HostFacts,
     kind: type[RefusedError],
     expected_text: str,
     cluster: Cluster,
@@ -334,7 +339,7 @@ def test_rolling_restart_skips_drained_hosts(
     ],
 )
 def test_restart_preconditions(
-    nodes: dict[str, Node], brokers_view: Any, expected_text: str, cluster: Cluster, inventory: Inventory
+    nodes: dict[str, HostFacts], brokers_view: Any, expected_text: str, cluster: Cluster, inventory: Inventory
 ) -> None:
     cluster.nodes.update(nodes)
     cluster.brokers = brokers_view
@@ -344,7 +349,7 @@ def test_restart_preconditions(
 
 
 @pytest.mark.parametrize(
-    "silent", [gone("worker1"), Node("worker1", unknown={"release": "no answer in time"})]
+    "silent", [gone("worker1"), HostFacts("worker1", unknown={"release": "no answer in time"})]
 )
 @pytest.mark.parametrize(("run", "before"), [(run_drain, worker_release()), (run_undrain, drained_release())])
 def test_workers_of_a_silent_host_are_reported_as_unknown(run, before, silent, cluster, inventory):

@@ -7,11 +7,11 @@ from finding_checks import codes
 
 from bulkhead.cluster import valkey
 from bulkhead.config.inventory import Inventory
-from bulkhead.status.facts import Facts, Node
+from bulkhead.status.host_facts import Facts, HostFacts
 from bulkhead.status.view import view
 
 WITH_CACHES = {**HOSTS, "caches": ["cache1", "cache2"]}
-PRIMARY = valkey.Member(True, "", True, 10**8, 5 * 10**8, "192.0.2.19")
+PRIMARY = valkey.CacheMember(True, "", True, 10**8, 5 * 10**8, "192.0.2.19")
 REPLICA = replace(PRIMARY, leads=False, follows="192.0.2.19")
 RUNNING = {"valkey-server.service": "active", "valkey-watch.service": "active"}
 
@@ -20,7 +20,7 @@ def with_caches() -> Inventory:
     return inventory(WITH_CACHES)
 
 
-def seen(first: valkey.Member | None = PRIMARY, second: valkey.Member | None = REPLICA) -> Facts:
+def seen(first: valkey.CacheMember | None = PRIMARY, second: valkey.CacheMember | None = REPLICA) -> Facts:
     """A healthy cluster with these members. The load balancers use cache1."""
     servers = [*all_servers(), server("valkey", "cache1"), server("valkey", "cache2", "down")]
     gathered = facts(WITH_CACHES)
@@ -28,7 +28,7 @@ def seen(first: valkey.Member | None = PRIMARY, second: valkey.Member | None = R
         name: replace(gathered.nodes[name], haproxy=statistics(servers)) for name in HOSTS["load_balancers"]
     }
     members = {
-        name: Node(host=name, failed_units=(), services=RUNNING, cache=member)
+        name: HostFacts(host=name, failed_units=(), services=RUNNING, cache=member)
         for name, member in (("cache1", first), ("cache2", second))
     }
     return facts(WITH_CACHES, **changes, **members)

@@ -67,7 +67,7 @@ class Host:
             self.data = set()
         return "OK"
 
-    def look(self) -> Seen:
+    def inspect(self) -> Seen:
         self.call("INFO")
         hosts = self.world.hosts
         replicas = [f"ip={replica.address},state=online,lag=0" for replica in hosts if replica.copies(self)]

@@ -14,7 +14,7 @@ import pytest
 
 from bulkhead.cluster.aws import Aws, api
 from bulkhead.config.places import FILES
-from bulkhead.operations.cloud import run
+from bulkhead.operations.commands.cloud import run
 from tests.aws_emulator import SAFE, Emulator
 from tests.aws_iam import ACCOUNT, Principal, backend
 from tests.unit.cloud.environments import SMALL

@@ -13,7 +13,7 @@ from bulkhead.cluster.aws import Aws
 from bulkhead.cluster.cloud_model import Target
 from bulkhead.cluster.cloud_targets import Query, Targets
 from bulkhead.errors import FailedError, RefusedError
-from bulkhead.operations.cloud import run
+from bulkhead.operations.commands.cloud import run
 from tests.aws_emulator import REGION, Emulator
 from tests.aws_iam import backend
 from tests.unit.cloud.environments import administrator, applied, aws, own, replace, steps, tiny

@@ -48,7 +48,7 @@ def resource_ids(provider: Aws) -> dict[tuple[str, str], str]:
     return {
         (kind.name, name): resource.id
         for kind in KINDS
-        for name, resource in provider._account.found[kind.name].items()
+        for name, resource in provider._account.resources[kind.name].items()
     }
 
 
@@ -112,7 +112,7 @@ def test_policy_covers_rewritten_names() -> None:
     kinds = ("network", "internet gateway", "route table", "subnet", "load balancer", "role")
     provider = applied("shop_with_a_name_of_full_length", tiny(), *kinds)
     assert "/bulkhead-shop-with-a-na-" in provider._account.id("load balancer", "main")
-    assert max(len(role.id) for role in provider._account.found["role"].values()) <= 64
+    assert max(len(role.id) for role in provider._account.resources["role"].values()) <= 64
 
 
 def test_operator_cannot_delete_the_load_balancer_of_a_longer_name(emulator: Emulator) -> None:

@@ -19,8 +19,8 @@ from bulkhead.cluster.known_hosts import records_of
 from bulkhead.cluster.ssh_settings import route_to
 from bulkhead.config.inventory import load
 from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
-from bulkhead.operations.cloud import run
-from bulkhead.operations.deploy import shared
+from bulkhead.operations.commands.cloud import run
+from bulkhead.operations.releases.store import shared
 from bulkhead.status.judge import Finding
 from tests.aws_emulator import Emulator
 from tests.aws_iam import Principal, Request
@@ -58,7 +58,7 @@ def test_environment_is_created_once_and_removed_without_its_data(emulator: Emul
         assert Targets().find(provider._account)["443"].settings["hosts"] == {"lb1", "lb2"}
 
     before = {instance.name: instance for instance in provider.instances()}
-    disks = provider._account.found["data disk"]
+    disks = provider._account.resources["data disk"]
     kept = {name: disk.id for name, disk in disks.items()}
     replacing = aws("whole")
     replacing.carry_out(replacing.replacement("db2").changes, lambda _: None)
@@ -71,7 +71,7 @@ def test_environment_is_created_once_and_removed_without_its_data(emulator: Emul
     assert set(replacing.host_keys(replacing.instances())) == set(after)
     last = aws("whole")
     assert last.plan().changes == ()
-    assert {name: disk.id for name, disk in last._account.found["data disk"].items()} == kept
+    assert {name: disk.id for name, disk in last._account.resources["data disk"].items()} == kept
 
     removing = aws("whole")
     removal = removing.removal()
@@ -80,7 +80,7 @@ def test_environment_is_created_once_and_removed_without_its_data(emulator: Emul
     assert aws("whole").removal().changes == ()
     assert own("whole") == []
     # Recreated database hosts get their disks back.
-    disks = applied("whole")._account.found["data disk"]
+    disks = applied("whole")._account.resources["data disk"]
     assert {name: disk.id for name, disk in disks.items()} == kept
 
 

@@ -9,7 +9,7 @@ from bulkhead.cluster.cloud import HostKey, Instance, Site
 from bulkhead.config.cloud import GROUPS, Cloud
 from bulkhead.config.machines import EVERYONE, OPERATORS, machines, openings
 from bulkhead.config.places import FILES
-from bulkhead.operations.cloud.hosts_file import hosts_file, known_hosts
+from bulkhead.operations.commands.cloud.hosts_file import hosts_file, known_hosts
 from tests.unit.cloud.test_cloud_config import CLOUD, changed
 
 

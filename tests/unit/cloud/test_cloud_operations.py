@@ -14,12 +14,13 @@ from cluster_fakes import ADDRESSES, facts, inventory
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FailedError, RefusedError
 from bulkhead.node.load_balancers.cloud_addresses import Seen
-from bulkhead.operations.base import Operation
-from bulkhead.operations.failover import move, operation
-from bulkhead.operations.maintenance import load_balancers as upkeep
-from bulkhead.status import addresses
+from bulkhead.operations.commands import failover
+from bulkhead.operations.commands.maintenance import load_balancers as upkeep
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.load_balancers import move
 from bulkhead.status.facts import parse_node, parts_of
 from bulkhead.status.judge import Judge
+from bulkhead.status.tiers.load_balancers import addresses
 
 pytestmark = pytest.mark.usefixtures("clock")
 
@@ -41,7 +42,7 @@ def cloud_inventory(tmp_path: Path) -> Inventory:
 
 def over(cloud_inventory: Inventory, pair: Balancers, target: str, *, dry_run: bool = False) -> None:
     failover = Operation(cloud_inventory, "lb.failover", yes=True, dry_run=dry_run)
-    operation.run(failover, pair, partial(move.away, target), what=target, seconds=600)
+    failover.run(failover, pair, partial(move.away, target), what=target, seconds=600)
 
 
 def test_only_addresses_that_load_balancers_move_are_in_cloud() -> None:

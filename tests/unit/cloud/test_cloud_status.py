@@ -17,7 +17,7 @@ from rich.console import Console
 from bulkhead.cluster.cloud_model import Target
 from bulkhead.cluster.cloud_targets import Query, Targets
 from bulkhead.config.inventory import Inventory
-from bulkhead.status.facts import Node
+from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.render import render
 from bulkhead.status.view import View, view
 from tests.aws_emulator import Emulator
@@ -36,7 +36,7 @@ def states(ports: tuple[int, ...] = PORTS, **by_host: str) -> Targets:
     )
 
 
-def status(targets: Targets | None, environment: Inventory | None = None, **nodes: Node) -> View:
+def status(targets: Targets | None, environment: Inventory | None = None, **nodes: HostFacts) -> View:
     return view(environment or behind_nlb(), replace(facts(**nodes), targets=targets))
 
 

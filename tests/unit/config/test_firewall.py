@@ -12,8 +12,8 @@ from bulkhead.config.fence import Fence
 from bulkhead.config.firewall import EVERYONE, Layout, Rule, rules
 from bulkhead.config.places import FILES
 from bulkhead.config.tiers import POOLS, TIERS
-from bulkhead.operations import converge
-from bulkhead.operations.base import Operation
+from bulkhead.operations.skeleton import playbooks
+from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.preflight.plays import read_yaml
 from bulkhead.status.facts import parts_of
 from bulkhead.status.view import view
@@ -211,9 +211,9 @@ def test_partial_converge_updates_all_firewalls_first(
     enabled: bool, playbook: str, arguments: list[str], played: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     names: list[str] = []
-    monkeypatch.setattr(converge, "run_playbook", lambda name, *_, **__: names.append(name))
+    monkeypatch.setattr(playbooks, "run_playbook", lambda name, *_, **__: names.append(name))
     monkeypatch.setattr(fencing, "current", lambda *_: Fence())
-    converge.play(
+    playbooks.play(
         Operation(inventory(firewall_enabled=enabled), "converge"), Connections(), playbook, arguments
     )
     assert names == played

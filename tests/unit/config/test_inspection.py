@@ -12,9 +12,9 @@ import yaml
 
 from bulkhead.config import secrets, shape
 from bulkhead.errors import SettingsError
-from bulkhead.operations.inspection.describe import VOLUMES_TEXT, describe
-from bulkhead.operations.inspection.run import FILE, operate
-from bulkhead.operations.inspection.text import text_of
+from bulkhead.projects.inspection.describe import VOLUMES_TEXT, describe
+from bulkhead.projects.inspection.run import FILE, operate
+from bulkhead.projects.inspection.text import text_of
 from tests.unit.config.test_preflight import World
 
 ROOT = Path(__file__).resolve().parents[3]

@@ -20,11 +20,11 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.known_hosts import records_of
 from bulkhead.config import inventory
 from bulkhead.errors import FailedError, RefusedError, SettingsError, UntrustedHostError
-from bulkhead.operations.deploy import additions
-from bulkhead.operations.new import host_keys, network, options, run, survey
-from bulkhead.operations.new.environment import Member
-from bulkhead.operations.new.run import Request
-from bulkhead.operations.new.survey import Facts
+from bulkhead.operations.releases.build import additions
+from bulkhead.projects.new import host_keys, network, options, run, survey
+from bulkhead.projects.new.environment import NewHost
+from bulkhead.projects.new.run import Request
+from bulkhead.projects.new.survey import Facts
 from tests.unit.config.test_inspection import STARTED, write
 from tests.unit.core.test_ssh import Listening, target_of
 
@@ -272,7 +272,7 @@ def test_public_address(ssh: str, interfaces: dict[str, str], expected: str) -> 
 def create(monkeypatch: pytest.MonkeyPatch, count: int, **given: str) -> None:
     """A project for an application with uploads, on hosts that are never contacted."""
     members = [
-        Member(f"web{n}.invalid", 2222, "ada", f"198.51.100.{n}", f"192.0.2.{n}", 3900, False)
+        NewHost(f"web{n}.invalid", 2222, "ada", f"198.51.100.{n}", f"192.0.2.{n}", 3900, False)
         for n in range(1, count + 1)
     ]
     monkeypatch.setattr(run, "_members", lambda *_, **__: (members, None))

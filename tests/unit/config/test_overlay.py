@@ -18,10 +18,10 @@ from bulkhead.config.checks import Checks
 from bulkhead.config.derived_settings import derived_settings
 from bulkhead.errors import RefusedError
 from bulkhead.node.release import settings_check
-from bulkhead.operations.deploy.checks import judge
-from bulkhead.operations.deploy.placeholders import PROVIDED
-from bulkhead.operations.inspection.describe import describe
-from bulkhead.operations.inspection.text import text_of
+from bulkhead.operations.releases.build.placeholders import PROVIDED
+from bulkhead.operations.tiers.application.checks import judge
+from bulkhead.projects.inspection.describe import describe
+from bulkhead.projects.inspection.text import text_of
 from tests.unit.config.test_inspection import write
 
 pytestmark = pytest.mark.real_programs

@@ -141,7 +141,7 @@ def test_command_generates_missing_secrets_once_and_prints_none(
 ) -> None:
     monkeypatch.setenv("ANSIBLE_INVENTORY", str(inventory(tmp_path)))
     path = tmp_path / "secrets.yml"
-    command = [sys.executable, "-m", "bulkhead.secrets", "--output", str(path)]
+    command = [sys.executable, "-m", "bulkhead.config.secrets", "--output", str(path)]
     root = Path(__file__).resolve().parents[3]
     first = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     assert first.returncode == 0, first.stderr

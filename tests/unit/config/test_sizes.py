@@ -5,7 +5,7 @@ import yaml
 
 from bulkhead.config.application import parse
 from bulkhead.config.shape import connection_limit
-from bulkhead.config.sizes import SYSTEM_MEGABYTES, Node, nodes_of, once, twice
+from bulkhead.config.sizes import SYSTEM_MEGABYTES, HostCapacity, nodes_of, once, twice
 from tests.unit.config.test_application import QUEUE, SSH_POOL, TEN_LINES
 
 SHOP = yaml.safe_load(TEN_LINES)
@@ -23,9 +23,9 @@ def pool(application):
 
 
 def test_a_pool_fits_a_small_a_medium_and_a_large_host():
-    assert pool(on(Node(1024, True, False))) == (2, 4, 384)
-    assert pool(on(Node(4096, True, False))) == (2, 4, 1920)
-    assert pool(on(Node(16384, True, False))) == (8, 4, 8064)
+    assert pool(on(HostCapacity(1024, True, False))) == (2, 4, 384)
+    assert pool(on(HostCapacity(4096, True, False))) == (2, 4, 1920)
+    assert pool(on(HostCapacity(16384, True, False))) == (8, 4, 8064)
 
 
 def test_pool_has_a_default_size_without_known_hosts():
@@ -34,13 +34,13 @@ def test_pool_has_a_default_size_without_known_hosts():
 
 
 def test_the_smallest_host_decides():
-    assert pool(on(Node(16384, True, False), Node(1024, True, False))) == (2, 4, 384)
+    assert pool(on(HostCapacity(16384, True, False), HostCapacity(1024, True, False))) == (2, 4, 384)
 
 
 def test_configured_sizes_are_kept():
     web = {"workers": 5, "memory_megabytes": 700}
-    assert pool(on(Node(1024, True, False), pools={"web": web})) == (5, 4, 700)
-    assert pool(on(Node(16384, True, False), pools={"web": {"memory_megabytes": 200}})) == (1, 4, 200)
+    assert pool(on(HostCapacity(1024, True, False), pools={"web": web})) == (5, 4, 700)
+    assert pool(on(HostCapacity(16384, True, False), pools={"web": {"memory_megabytes": 200}})) == (1, 4, 200)
 
 
 @pytest.mark.parametrize("megabytes", [3072, 8192, 65536])
@@ -56,7 +56,7 @@ def test_configured_sizes_are_kept():
     ],
 )
 def test_two_releases_fit_a_host_that_runs_everything(megabytes, more):
-    node = Node(megabytes, True, True)
+    node = HostCapacity(megabytes, True, True)
     described = on(node, **more).model_dump()
     needed = 2 * sum(twice(described, node).values()) + sum(once(described, node).values())
     assert needed + SYSTEM_MEGABYTES <= megabytes

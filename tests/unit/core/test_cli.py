@@ -19,7 +19,7 @@ from bulkhead.cli.help import command_help
 from bulkhead.cli.program import Bulkhead, with_one_operand
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import FILES
-from bulkhead.operations.converge import unknown_in_limit
+from bulkhead.operations.commands.converge.run import unknown_in_limit
 from bulkhead.terminal import screen
 
 
@@ -293,7 +293,7 @@ def test_error_shows_its_message_and_hint() -> None:
 OPERATION = """
 import pathlib, sys
 from invoke.exceptions import Exit
-from bulkhead import live, screen
+from bulkhead.terminal import live, screen
 
 @screen.operation()
 def task(_context):

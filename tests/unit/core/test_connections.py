@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster import connections
-from bulkhead.cluster.connections import Connections, answers_of, each
+from bulkhead.cluster.connections import Connections, answers_of, map_hosts
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import (
@@ -35,12 +35,12 @@ def hosts(count: int) -> list[Host]:
 
 
 def test_each_keeps_host_order_and_separates_errors() -> None:
-    def look(target: Host) -> str:
+    def inspect(target: Host) -> str:
         if target.name == "app1":
             raise UnreachableError(target.name, "it is down")
         return target.name.upper()
 
-    results = each(hosts(3), look)
+    results = map_hosts(hosts(3), inspect)
     assert list(results) == ["app0", "app1", "app2"]
     assert results["app2"] == "APP2"
     assert isinstance(results["app1"], UnreachableError)
@@ -52,7 +52,7 @@ def test_each_runs_in_parallel_up_to_its_limit(monkeypatch: pytest.MonkeyPatch) 
     guard = threading.Lock()
     together = threading.Barrier(connections.PARALLEL_HOSTS, timeout=10)
 
-    def look(_one: Host) -> None:
+    def inspect(_one: Host) -> None:
         nonlocal now, most
         with guard:
             now += 1
@@ -61,13 +61,13 @@ def test_each_runs_in_parallel_up_to_its_limit(monkeypatch: pytest.MonkeyPatch) 
         with guard:
             now -= 1
 
-    each(hosts(3 * connections.PARALLEL_HOSTS), look)
+    map_hosts(hosts(3 * connections.PARALLEL_HOSTS), inspect)
     assert most == connections.PARALLEL_HOSTS
 
 
 def test_each_does_not_wait_for_a_host_that_hangs() -> None:
     hanging = threading.Event()
-    results = each(
+    results = map_hosts(
         hosts(2), lambda target: hanging.wait() if target.name == "app1" else True, timeout_seconds=1
     )
     hanging.set()
@@ -80,7 +80,7 @@ def test_each_waits_longer_when_over_a_quarter_are_late() -> None:
     """This indicates a slow controller rather than many dead hosts."""
     late = threading.Event()
     threading.Timer(0.5, late.set).start()
-    results = each(
+    results = map_hosts(
         hosts(7),
         lambda target: late.wait() if target.name in ("app1", "app4") else True,
         timeout_seconds=0.1,
@@ -92,7 +92,7 @@ def test_each_waits_longer_when_over_a_quarter_are_late() -> None:
 def test_each_does_not_wait_longer_for_a_few_hosts() -> None:
     hanging = threading.Event()
     started = time.monotonic()
-    results = each(
+    results = map_hosts(
         hosts(7),
         lambda target: hanging.wait() if target.name == "app1" else True,
         timeout_seconds=1,
@@ -123,7 +123,7 @@ def test_stragglers_do_not_block_queued_hosts(monkeypatch: pytest.MonkeyPatch, a
             last_was_called.set()
         return last_was_called.wait(20) if target in stragglers else True
 
-    assert all(each(targets, call, is_connected=lambda _: are_connected).values())
+    assert all(map_hosts(targets, call, is_connected=lambda _: are_connected).values())
 
 
 @pytest.mark.parametrize(
@@ -134,7 +134,7 @@ def test_slow_hosts_keep_their_slots(monkeypatch, load_file, is_connected, runna
     monkeypatch.setattr(connections, "STRAGGLER_SECONDS", 0.01)
     monkeypatch.setattr(connections, "PARALLEL_HOSTS", 1)
     second_was_called = threading.Event()
-    results = each(
+    results = map_hosts(
         hosts(2),
         lambda target: second_was_called.wait(0.3) if target.name == "app0" else second_was_called.set(),
         is_connected=lambda _: is_connected,
@@ -145,7 +145,7 @@ def test_slow_hosts_keep_their_slots(monkeypatch, load_file, is_connected, runna
 def test_time_in_the_queue_does_not_count_toward_the_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connections, "PARALLEL_HOSTS", 1)
     hanging = threading.Event()
-    results = each(hosts(2), lambda target: target.name == "app1" or hanging.wait(), timeout_seconds=1)
+    results = map_hosts(hosts(2), lambda target: target.name == "app1" or hanging.wait(), timeout_seconds=1)
     hanging.set()
     assert isinstance(results["app0"], UnreachableError)
     assert results["app1"] is True
@@ -153,7 +153,7 @@ def test_time_in_the_queue_does_not_count_toward_the_timeout(monkeypatch: pytest
 
 def test_unexpected_exception_is_not_a_host_error() -> None:
     with pytest.raises(ZeroDivisionError):
-        each(hosts(2), lambda _one: 1 // 0)
+        map_hosts(hosts(2), lambda _one: 1 // 0)
 
 
 def test_answers_of_names_every_host_that_failed() -> None:

@@ -9,9 +9,9 @@ from bulkhead.cluster.connections import Connections, Result
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import REFUSED
 from bulkhead.errors import CommandError, FailedError, RefusedError
-from bulkhead.operations.database_import.cluster import ImportCluster
-from bulkhead.operations.databases.members import RealMembers
-from bulkhead.operations.failover.balancers import RealLoadBalancers
+from bulkhead.operations.commands.database_import.cluster import ImportCluster
+from bulkhead.operations.tiers.databases.members import RealMembers
+from bulkhead.operations.tiers.load_balancers.balancers import RealLoadBalancers
 from bulkhead.status import facts
 
 LOCK = SimpleNamespace(require=lambda: None, token=SimpleNamespace(before="fence; {}".format))
@@ -30,18 +30,18 @@ class Recorder(Connections):
 
 @pytest.fixture(autouse=True)
 def db1_is_primary(monkeypatch):
-    def look(_inventory, _connections, hosts, **_):
+    def inspect(_inventory, _connections, hosts, **_):
         return {
             host.name: SimpleNamespace(host=host.name, patroni=SimpleNamespace(writable=host.name == "db1"))
             for host in hosts
         }
 
-    monkeypatch.setattr(facts, "look", look)
+    monkeypatch.setattr(facts, "probe_hosts", inspect)
 
 
 def test_facade_covers_its_group():
     ssh = Recorder()
-    assert list(RealMembers(inventory(), ssh, Actions(ssh, None)).look()) == ["db1", "db2", "db3"]
+    assert list(RealMembers(inventory(), ssh, Actions(ssh, None)).inspect()) == ["db1", "db2", "db3"]
 
 
 def test_changes_are_fenced_and_reads_are_not():

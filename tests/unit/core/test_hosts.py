@@ -11,21 +11,13 @@ from bulkhead.cluster.history import JOINED, RETIRED
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import RefusedError, SettingsError, UnreachableError
 from bulkhead.node.postgres_backup.plan import Backup
-from bulkhead.operations.hosts import leftovers
-from bulkhead.operations.hosts.databases import slot_of
-from bulkhead.operations.hosts.plan import (
-    ADD,
-    MEMBERSHIPS,
-    REMOVE,
-    REPLACE,
-    Plan,
-    make,
-    make_tier_removal,
-    memberships_of,
-)
-from bulkhead.operations.hosts.run import names_of, tiers_in
-from bulkhead.operations.hosts.survey import Machine, State, Survey, retirements, without
-from bulkhead.status.facts import EtcdMember
+from bulkhead.operations.commands.hosts import leftovers
+from bulkhead.operations.commands.hosts.plan import MEMBERSHIPS, Plan, make, make_tier_removal, memberships_of
+from bulkhead.operations.commands.hosts.run import names_of, tiers_in
+from bulkhead.operations.skeleton.membership import ADD, REMOVE, REPLACE
+from bulkhead.operations.skeleton.survey import Machine, State, Survey, retirements, without
+from bulkhead.operations.tiers.databases.membership import slot_of
+from bulkhead.status.host_facts import EtcdMember
 from tests.unit import cluster_fakes as fakes
 
 FIVE = ["db1", "db2", "db3", "db4", "db5"]
@@ -50,7 +42,7 @@ def survey(
     addresses = {name: host.node_address for name, host in inventory.everyone.items() if name not in new}
     brokers = rabbitmq.BrokerCluster(
         "mq1",
-        tuple(rabbitmq.Member(name, name not in down) for name in hosts["brokers"] if name not in new),
+        tuple(rabbitmq.BrokerMember(name, name not in down) for name in hosts["brokers"] if name not in new),
         (fakes.queue("default", members=tuple(replicas), online=tuple(set(replicas) - down)),),
     )
     nodes = {
@@ -215,7 +207,9 @@ def test_backup_host_leaves_once_another_has_a_backup() -> None:
     assert "db.backup --full" in refusal(REMOVE, "backup1", cluster)
     # Only its existence matters, so every field is None.
     backup = Backup(**dict.fromkeys(Backup.__dataclass_fields__))  # type: ignore[arg-type]
-    state = backups.Node(1, True, 0, (backups.Repository("backup2", (backup,), 1, None, "", ""),), None, None)
+    state = backups.HostBackups(
+        1, True, 0, (backups.Repository("backup2", (backup,), 1, None, "", ""),), None, None
+    )
     nodes = {**cluster.nodes, "db1": replace(cluster.nodes["db1"], backups=state)}
     assert make(REMOVE, ["backup1"], replace(cluster, nodes=nodes)).retire == ("backup1",)
 

@@ -14,7 +14,8 @@ from rich.console import Console
 from bulkhead.cluster import history, ledger
 from bulkhead.cluster.etcd import SilentError, decode, encode
 from bulkhead.errors import CancelledError, FailedError, RefusedError
-from bulkhead.status.facts import Node, Operations, parse_node
+from bulkhead.status.facts import parse_node
+from bulkhead.status.host_facts import HostFacts, Operations
 from bulkhead.status.view import View, view
 
 BEGAN = {"operation": "drain", "by": "ann@laptop", "at": "2026-11-23T04:00:00Z", "event": "began"}
@@ -225,7 +226,7 @@ def status_of(lock: dict[str, Any], entries: list[dict[str, Any]], revision: int
 
 def seen(operations: Operations) -> View:
     # The first member is down, so another one responds.
-    db1, db2 = Node(host="db1", unreachable="no answer"), Node(host="db2", operations=operations)
+    db1, db2 = HostFacts(host="db1", unreachable="no answer"), HostFacts(host="db2", operations=operations)
     return view(tiers(), facts(db1=db1, db2=db2))
 
 

@@ -1,7 +1,7 @@
 """Released names can still be imported, and take the same arguments.
 
 `released_names/` has a list for each release, from scripts/released-names. To move or rename one of them, add
-a row to bulkhead/moved.py. To rename an argument or a field, use bulkhead/renamed.py.
+a row to bulkhead/moved.py.
 """
 
 import functools
@@ -24,6 +24,8 @@ from bulkhead import moved
 SCRIPTS = ("probes.owned", "probes.pinned", "probes.runtime_api")
 # Internals of two probes of 86baed9, which 2ec356bf no longer had.
 WITHDRAWN = {"bulkhead.probes.etcd.post", "bulkhead.probes.node.PARTS"}
+# Constants that listed every tier. Releases promise only functions and classes.
+WITHDRAWN |= {"bulkhead.status.facts.PARTS", "bulkhead.operations.tiers.catalog.NOTICES"}
 # Programs on hosts import these, and the controller does not have them.
 HOST_LIBRARIES = ("gunicorn", "psycopg2", "uvicorn", "uvicorn_worker")
 
@@ -61,6 +63,9 @@ def lost_names():
         for module, *entries in map(str.split, file.read_text().splitlines()):
             if module.endswith(SCRIPTS):
                 continue
+            parent, _, child = module.rpartition(".")
+            if parent and not hasattr(__import__(parent, fromlist=[child]), child):
+                yield f"`from {parent} import {child}` fails"
             imported = importlib.import_module(module)
             for entry in entries:
                 name, is_callable, arguments = entry.removesuffix(")").partition("(")
@@ -114,6 +119,7 @@ def test_renamed_object_of_a_current_module_warns():
     assert not hasattr(patroni, "Unknown")
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_released_keyword_and_attribute_still_work():
     from bulkhead.config.problem import Problem
     from bulkhead.errors import UnreachableError
@@ -123,6 +129,26 @@ def test_released_keyword_and_attribute_still_work():
     error.mend = "Wait."
     assert str(error) == "db1: no route\n  Wait."
     assert Problem("here", "wrong", "1", mend="Fix it.") == Problem("here", "wrong", "1", hint="Fix it.")
+
+
+def test_old_module_still_runs_as_a_program():
+    assert b"--rotate" in subprocess.check_output([sys.executable, "-m", "bulkhead.secrets", "--help"])
+
+
+def test_no_file_names_an_old_module():
+    """mypy finds old names in the source, and pytest's filter those that a test runs. This finds the rest."""
+    pattern = r"bulkhead(\.\w+)+( import \w+)?|from bulkhead import \w+"
+    others = [
+        ":!bulkhead/moved.py",
+        ":!tests/unit/core/released_names",
+        ":!CHANGELOG.md",
+        ":!*/test_moved.py",
+    ]
+    command = ["git", "grep", "--only-matching", "-IE", pattern, "--", ".", *others]
+    lines = subprocess.check_output(command, cwd=Path(moved.__file__).parents[1], text=True).splitlines()
+    names = {line: re.sub(" import ", ".", line.partition(":")[2].removeprefix("from ")) for line in lines}
+    assert len(names) > 1000
+    assert [line for line, name in names.items() if moved.moved(name)] == []
 
 
 def test_old_module_name_is_the_same_module_and_warns():

@@ -9,7 +9,7 @@ from cluster_fakes import inventory as plain_inventory
 
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.errors import RefusedError
-from bulkhead.operations.base import Operation
+from bulkhead.operations.skeleton.operation import Operation
 
 
 @pytest.fixture
@@ -23,14 +23,14 @@ def ledger_of(here: Inventory) -> list[dict[str, Any]]:
 
 
 def test_dry_run_stops_before_the_prompt(here: Inventory, capsys: pytest.CaptureFixture[str]) -> None:
-    assert not Operation(here, "drain", dry_run=True).is_wanted("Drain it?")
+    assert not Operation(here, "drain", dry_run=True).confirm("Drain it?")
     assert capsys.readouterr().out == "Dry run: nothing was changed.\n"
 
 
 def test_confirmation_needs_yes_or_a_terminal(here: Inventory) -> None:
-    assert Operation(here, "drain", yes=True).is_wanted("Drain it?", answer="worker1")
+    assert Operation(here, "drain", yes=True).confirm("Drain it?", answer="worker1")
     with pytest.raises(RefusedError, match="--yes"):
-        Operation(here, "drain").is_wanted("Drain it?")
+        Operation(here, "drain").confirm("Drain it?")
 
 
 def test_no_op_closes_an_open_entry_except_in_a_dry_run(

@@ -18,11 +18,11 @@ from bulkhead.errors import (
     UnreachableError,
 )
 from bulkhead.node.updates import Update
-from bulkhead.operations import machine, rolling
-from bulkhead.operations.base import Operation
-from bulkhead.operations.maintenance import patch
-from bulkhead.operations.maintenance.patch import Needs, Request
-from bulkhead.operations.tiers.base import Service
+from bulkhead.operations.commands.maintenance import patch
+from bulkhead.operations.commands.maintenance.patch import Needs, Request
+from bulkhead.operations.skeleton import machine, rolling
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.skeleton.service import Service
 
 OPENSSL = Needs(packages=(Update("openssl", "3.5.1", "3.5.2", security=True),))
 

@@ -11,7 +11,7 @@ from cluster_fakes import HOSTS, inventory
 from bulkhead.cluster.monitors import monitors_of
 from bulkhead.cluster.silences import Matcher
 from bulkhead.errors import SettingsError
-from bulkhead.operations.alerts import silence
+from bulkhead.operations.commands.alerts import silence
 
 ALERTS = {
     "lag1": {"alertname": "Lag", "code": "lag", "severity": "warning", "host": "db1"},

@@ -10,7 +10,7 @@ import paramiko
 import pytest
 
 from bulkhead.cluster import ssh
-from bulkhead.cluster.connections import Connections, each
+from bulkhead.cluster.connections import Connections, map_hosts
 from bulkhead.cluster.known_hosts import records_of
 from bulkhead.cluster.ssh import connect
 from bulkhead.cluster.ssh_settings import route_to, ssh_command, ssh_settings
@@ -282,7 +282,7 @@ def test_concurrent_connections_are_independent(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as closed:
         port = closed.getsockname()[1]
     shared = {"ansible_ssh_common_args": f"-F {tmp_path}/ssh_config", "ansible_port": port}
-    settings = each([host(f"app{number}", **shared) for number in range(100)], connect)
+    settings = map_hosts([host(f"app{number}", **shared) for number in range(100)], connect)
     assert {type(outcome) for outcome in settings.values()} == {UnreachableError}
 
 

@@ -7,13 +7,13 @@ import pytest
 from cluster_fakes import drained_release, gone
 from rollout_fakes import POOLS, Played, nodes
 
-from bulkhead.cluster.valkey import Member
+from bulkhead.cluster.valkey import CacheMember
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import FailedError, HostError, RefusedError
+from bulkhead.operations.skeleton.service import Report, UnitService
 from bulkhead.operations.tiers import caches
-from bulkhead.operations.tiers.app_servers import AppServerService
-from bulkhead.operations.tiers.base import Report, UnitService
-from bulkhead.operations.tiers.workers import WorkerService
+from bulkhead.operations.tiers.app_servers.service import AppServerService
+from bulkhead.operations.tiers.workers.service import WorkerService
 from tests.unit.background.test_workers import Cluster as Workers
 from tests.unit.background.test_workers import node
 
@@ -79,7 +79,7 @@ def test_only_workers_that_the_operation_drained_are_started():
 
 class Caches:
     def __init__(self, *, takes_over=True):
-        replica = Member(False, "cache1", True, 0, 0, "cache1")
+        replica = CacheMember(False, "cache1", True, 0, 0, "cache1")
         self.state = {"cache1": replace(replica, leads=True), "cache2": replica}
         self.takes_over, self.log = takes_over, []
 

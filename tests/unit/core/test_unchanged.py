@@ -10,12 +10,12 @@ from types import SimpleNamespace
 import pytest
 
 from bulkhead.cluster import recording
-from bulkhead.cluster.connections import each
+from bulkhead.cluster.connections import map_hosts
 from bulkhead.cluster.recording import CHANGED, END_OF_PLAY, UNCOVERED, Check
 from bulkhead.config.places import FILES
 from bulkhead.errors import HostError
 from bulkhead.node.probes.converged import UNAPPLIED
-from bulkhead.operations.unchanged import Records, describe
+from bulkhead.operations.commands.converge.unchanged import Records, describe
 from bulkhead.preflight import play_inputs
 from bulkhead.preflight.plays import plays_of
 
@@ -29,7 +29,7 @@ class Cluster:
     def __init__(self, directory, monkeypatch):
         self.directory, self.dead = directory, set()
         self.inventory = SimpleNamespace(everyone={name: SimpleNamespace(name=name) for name in HOSTS})
-        self.each = each
+        self.map_hosts = map_hosts
         monkeypatch.setenv(recording.VARIABLE, str(directory))
 
     def run(self, host, _command, *, input, **_):

@@ -14,12 +14,12 @@ from bulkhead.cluster.disks import BACKUPS, Disk
 from bulkhead.config import backup_hosts
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FailedError, RefusedError
-from bulkhead.operations.base import Operation
-from bulkhead.operations.databases import backup
-from bulkhead.operations.deploy.proven import warnings_of
+from bulkhead.operations.commands.databases import backup
+from bulkhead.operations.commands.deploy.restore_warning import warnings_of
+from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.preflight.plays import Play
-from bulkhead.status.facts import Facts, Node
-from bulkhead.status.view import ALL_WELL
+from bulkhead.status.host_facts import Facts, HostFacts
+from bulkhead.status.view import HEALTHY
 from tests.unit.config.test_preflight import World
 from tests.unit.status.test_status import see, shown
 
@@ -51,7 +51,7 @@ def drilled(days_ago: float, error: str = "") -> dict[str, Any]:
 
 def test_good_backups() -> None:
     report = see(cluster({"proven": drilled(3), "failed": None}))
-    assert report.exit_code == ALL_WELL
+    assert report.exit_code == HEALTHY
     assert "builder1  5 h ago (full)" in shown(report, 120)
     (row,) = report.data()["backups"]
     assert (row["repository"], row["kind"], row["repository_bytes"]) == ("builder1", "full", 4 * 10**9)
@@ -89,7 +89,7 @@ def test_closed_wal_gap_is_shown_but_healthy() -> None:
     (last,) = state()["repositories"]["builder1"]["backups"]
     earlier = {**last, "ended": last["ended"] - DAY}
     report = see(cluster(backups=[earlier, {**last, "lost_since": last["ended"] - 2 * HOUR}]))
-    assert report.exit_code == ALL_WELL
+    assert report.exit_code == HEALTHY
     assert "from 7 h ago to 5 h ago" in shown(report, 120)
 
 
@@ -158,9 +158,9 @@ class Members:
         self.states = list(states)
         self.commands: list[tuple[str, str]] = []
 
-    def look(self) -> Mapping[str, Node]:
+    def inspect(self) -> Mapping[str, HostFacts]:
         current = self.states.pop(0) if len(self.states) > 1 else self.states[0]
-        primary = patroni.Node("primary", "running", cluster_of(HOSTS["databases"], "db1"))
+        primary = patroni.PatroniState("primary", "running", cluster_of(HOSTS["databases"], "db1"))
         parsed = backups.parse({"state": current, "drill": None})
         return {"db1": replace(facts().nodes["db1"], patroni=primary, backups=parsed)}
 
@@ -205,9 +205,9 @@ class LateMembers(Members):
         super().__init__(*states)
         self.polls, self.responds_at = 0, responds_at
 
-    def look(self) -> Mapping[str, Node]:
+    def inspect(self) -> Mapping[str, HostFacts]:
         self.polls += 1
-        return {} if 1 < self.polls < self.responds_at else super().look()
+        return {} if 1 < self.polls < self.responds_at else super().inspect()
 
 
 def test_backup_is_followed_through_late_responses_of_the_primary(environment: Inventory, clock: Any) -> None:
@@ -223,11 +223,11 @@ def test_backup_without_a_primary_fails_instead_of_being_refused(environment: In
 
 def test_backup_fails_when_another_member_takes_over(environment: Inventory, clock: Any) -> None:
     class FailingOver(LateMembers):
-        def look(self) -> Mapping[str, Node]:
-            node = super().look()["db1"]
+        def inspect(self) -> Mapping[str, HostFacts]:
+            node = super().inspect()["db1"]
             if self.polls <= 2:
                 return {"db1": node}
-            primary = patroni.Node("primary", "running", cluster_of(HOSTS["databases"], "db2"))
+            primary = patroni.PatroniState("primary", "running", cluster_of(HOSTS["databases"], "db2"))
             return {"db2": replace(node, host="db2", patroni=primary)}
 
     with pytest.raises(FailedError, match="db2"):

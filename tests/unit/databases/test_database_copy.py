@@ -10,19 +10,19 @@ import pytest
 from bulkhead.config import places
 from bulkhead.config.inventory import Host, Inventory, from_data
 from bulkhead.errors import CancelledError, Error, FailedError, HostError, RefusedError, SettingsError
-from bulkhead.operations.base import Operation
-from bulkhead.operations.restore import fill
-from bulkhead.operations.restore.cluster import Order
-from bulkhead.operations.restore.fill_hosts import (
+from bulkhead.operations.commands.restore import fill
+from bulkhead.operations.commands.restore.fill_hosts import (
     CopyPlan,
     Database,
     SourceEnvironment,
     TargetEnvironment,
     choose_host,
 )
-from bulkhead.operations.restore.moment import moment_of
-from bulkhead.operations.restore.plan import Member
-from bulkhead.operations.restore.source import Backup
+from bulkhead.operations.skeleton.moment import moment_of
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.databases.restore.cluster import Order
+from bulkhead.operations.tiers.databases.restore.plan import DatabaseHost
+from bulkhead.operations.tiers.databases.restore.source import Backup
 
 EMPTY = Database(bytes=1, extensions={}, privileged=[], trusted=["citext"], replication=[], migrations=[])
 
@@ -76,10 +76,12 @@ def test_source_inventory_is_not_cached_or_selected(project: Path, monkeypatch: 
         fill.load_source(inventory("live", database_copy_from=["production"]), "production")
 
 
-def members(**free_bytes: int) -> dict[str, Member]:
+def members(**free_bytes: int) -> dict[str, DatabaseHost]:
     """db1 is the primary."""
     return {
-        host: Member(host, host == "db1", host != "db1", timeline=1, now=0, data_bytes=0, free_bytes=free)
+        host: DatabaseHost(
+            host, host == "db1", host != "db1", timeline=1, now=0, data_bytes=0, free_bytes=free
+        )
         for host, free in free_bytes.items()
     }
 

@@ -15,12 +15,14 @@ from bulkhead.cluster import patroni
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, HostError, RefusedError, SettingsError
 from bulkhead.node.databases import etcd_versions
-from bulkhead.operations import machine
-from bulkhead.operations.base import Operation
-from bulkhead.operations.databases import members, reinit, switchover
-from bulkhead.operations.maintenance import databases as patch
-from bulkhead.operations.tiers import databases as tier
-from bulkhead.status.facts import Etcd, Node
+from bulkhead.operations.commands.databases import reinit, switchover
+from bulkhead.operations.commands.maintenance import databases as patch
+from bulkhead.operations.skeleton import machine
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.databases import members
+from bulkhead.operations.tiers.databases import service as tier
+from bulkhead.operations.tiers.databases import switchover as databases_switchover
+from bulkhead.status.host_facts import Etcd, HostFacts
 
 NAMES = HOSTS["databases"]
 
@@ -31,7 +33,7 @@ class Cluster:
     def __init__(self) -> None:
         self.leader: str | None = "db1"
         self.changes: dict[str, dict[str, Any]] = {}  # of members, as the primary sees them
-        self.nodes: dict[str, Node] = {}  # overrides a host's report
+        self.nodes: dict[str, HostFacts] = {}  # overrides a host's report
         self.watch: dict[str, patroni.Watch] = {}
         self.paused = False
         self.log: list[str] = []
@@ -48,7 +50,7 @@ class Cluster:
         self.copies = 0
         self.on_disk: list[str] = []
 
-    def look(self) -> Mapping[str, Node]:
+    def inspect(self) -> Mapping[str, HostFacts]:
         base = cluster_of(NAMES, self.leader)
         cluster_members = tuple(
             member if member.leads else replace(member, **self.changes.get(member.name, {}))
@@ -60,7 +62,7 @@ class Cluster:
             name: self.nodes.get(name)
             or replace(
                 healthy[name],
-                patroni=patroni.Node(
+                patroni=patroni.PatroniState(
                     "primary" if name == self.leader else "replica",
                     "running",
                     cluster,
@@ -76,7 +78,7 @@ class Cluster:
         for part, error in self.failing.items():
             if part in command:
                 raise error
-        if command == switchover.CHECKPOINT:
+        if command == databases_switchover.CHECKPOINT:
             assert not self.held, "clients must not wait for a checkpoint"
             return ""
         if arguments[:2] == ["patronictl", "reinit"]:
@@ -276,13 +278,17 @@ def test_only_one_host_and_no_reboot(environment: Inventory, cluster: Cluster) -
     [
         ({"db2": gone("db2")}, "db2 is unreachable"),
         (
-            {"db3": replace(Cluster().look()["db3"], etcd=Etcd(healthy=False, leads=False, reason="slow"))},
+            {
+                "db3": replace(
+                    Cluster().inspect()["db3"], etcd=Etcd(healthy=False, leads=False, reason="slow")
+                )
+            },
             "etcd is not healthy on db3",
         ),
     ],
 )
 def test_degraded_cluster_is_not_patched(
-    nodes: dict[str, Node], message: str, environment: Inventory, cluster: Cluster
+    nodes: dict[str, HostFacts], message: str, environment: Inventory, cluster: Cluster
 ) -> None:
     cluster.nodes = nodes
     with pytest.raises(RefusedError, match=message):
@@ -320,8 +326,8 @@ def test_a_new_etcd_that_patroni_cannot_use_stays_on_one_host(
 def test_single_database_host_announces_downtime_and_checks_etcd_first(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    nodes = {"db1": cluster.look()["db1"]}
-    monkeypatch.setattr(cluster, "look", lambda: nodes)
+    nodes = {"db1": cluster.inspect()["db1"]}
+    monkeypatch.setattr(cluster, "inspect", lambda: nodes)
     service = tier.DatabaseService(["db1"], cluster)
     assert not service.why_manual("db1")
     assert service.check(["db1"])[0].startswith("Downtime")

@@ -9,9 +9,9 @@ from cluster_fakes import inventory
 from bulkhead.cluster import patroni
 from bulkhead.config.fence import Fence, FencedHost
 from bulkhead.errors import RefusedError
-from bulkhead.operations.databases.promote import make_plan
-from bulkhead.operations.databases.stored import Stored
-from bulkhead.status.facts import Etcd, Node
+from bulkhead.operations.commands.databases.promote import make_plan
+from bulkhead.operations.tiers.databases.stored import Stored
+from bulkhead.status.host_facts import Etcd, HostFacts
 from plugins.filter.fencing import fencing_record
 
 FULL, EMPTY = Stored(postgres=True, etcd=True), Stored(postgres=False, etcd=False)
@@ -21,7 +21,7 @@ DATA = "/var/lib/etcd/default/member"
 
 
 def plan(disks, *, alone=False, **changes):
-    nodes = {name: replace(Node(name), **changes.get(name, {})) for name in ("db1", "db2", "db3")}
+    nodes = {name: replace(HostFacts(name), **changes.get(name, {})) for name in ("db1", "db2", "db3")}
     return make_plan(inventory(), "db3", disks, nodes, alone=alone)
 
 
@@ -36,7 +36,7 @@ def test_hosts_that_miss_the_fence_are_named():
     )
 
 
-PRIMARY = {"patroni": patroni.Node("primary", "running", patroni.PostgresCluster((), False, None))}
+PRIMARY = {"patroni": patroni.PatroniState("primary", "running", patroni.PostgresCluster((), False, None))}
 QUORUM = {"etcd": Etcd(healthy=True, leads=False, reason="")}
 
 

@@ -10,8 +10,8 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.haproxy import RuntimeApi
 from bulkhead.cluster.lock import Actions
 from bulkhead.config.inventory import Host
-from bulkhead.operations.databases.hold import HOLD_SECONDS, SHOW_PROGRESS, hold
-from bulkhead.operations.databases.members import DRAIN_SECONDS, RealMembers
+from bulkhead.operations.tiers.databases.members import DRAIN_SECONDS, RealMembers
+from bulkhead.operations.tiers.load_balancers.hold import HOLD_SECONDS, SHOW_PROGRESS, hold
 
 IDLE = "0x1: key=forwarded use=0 exp=0 shard=0 conn_cur=0\n"
 BUSY = "0x1: key=forwarded use=1 exp=0 shard=0 conn_cur=1\n"

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations.database_import import checks as import_checks
-from bulkhead.operations.database_import.checks import Target
-from bulkhead.operations.database_import.cluster import step_seconds
-from bulkhead.operations.database_import.run import ImportRequest, time_left
-from bulkhead.operations.database_import.source import Source
-from bulkhead.operations.database_import.state import (
+from bulkhead.operations.commands.database_import import checks as import_checks
+from bulkhead.operations.commands.database_import.checks import Target
+from bulkhead.operations.commands.database_import.cluster import step_seconds
+from bulkhead.operations.commands.database_import.run import ImportRequest, time_left
+from bulkhead.operations.commands.database_import.source import Source
+from bulkhead.operations.commands.database_import.state import (
     ABSENT,
     BETWEEN,
     COPIED,
@@ -21,7 +21,7 @@ from bulkhead.operations.database_import.state import (
     copied,
     stage_of,
 )
-from bulkhead.operations.database_import.switch import groups
+from bulkhead.operations.commands.database_import.switch import groups
 
 SHOP = Source("192.0.2.7", 5432, "shop", "mover")
 TARGET = Target("forge", "forge", ("192.0.2.41", "192.0.2.42"), {"db1": 10**10}, {}, "ssh db1 psql")
@@ -53,7 +53,7 @@ NEW: dict[str, Any] = {
 
 def problems(old: dict[str, Any] | None, new: dict[str, Any] | None = None, target: Target = TARGET) -> str:
     facts = {"source": None if old is None else OLD | old, "cluster": NEW | (new or {})}
-    return "\n".join(map(str, import_checks.problems(facts, target, SHOP, way_back=True)))
+    return "\n".join(map(str, import_checks.problems(facts, target, SHOP, replicates_back=True)))
 
 
 def test_valid_source_has_no_problems() -> None:
@@ -89,7 +89,7 @@ def test_a_problem_comes_with_its_fix(old: dict[str, Any], new: dict[str, Any], 
 def test_all_problems_are_shown_at_once() -> None:
     facts = {"source": {**OLD, "wal_level": "replica", "standby": True}, "cluster": {**NEW, "content": ["x"]}}
     with pytest.raises(RefusedError) as error:
-        import_checks.require(import_checks.problems(facts, TARGET, SHOP, way_back=True))
+        import_checks.require(import_checks.problems(facts, TARGET, SHOP, replicates_back=True))
     assert [line.split(".")[0].strip() for line in str(error.value).splitlines() if line[2:3].isdigit()] == [
         "1",
         "2",

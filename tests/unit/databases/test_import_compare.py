@@ -31,7 +31,7 @@ class Side:
     version: int = 150000
     looks: int = field(default=0)
 
-    def look(self) -> Counter[int]:
+    def inspect(self) -> Counter[int]:
         state = self.states[min(self.looks, len(self.states) - 1)]
         self.looks += 1
         return Counter(state)
@@ -40,11 +40,11 @@ class Side:
 @pytest.fixture(autouse=True)
 def no_database(monkeypatch: pytest.MonkeyPatch) -> None:
     def sums(side: Side, _hashed: str, _buckets: int) -> dict[int, tuple[int, int]]:
-        rows = side.look()
+        rows = side.inspect()
         return {0: (rows.total(), sum(rows.elements()))}
 
     monkeypatch.setattr(compare, "sums", sums)
-    monkeypatch.setattr(compare, "hashes", lambda side, *_: side.look())
+    monkeypatch.setattr(compare, "hashes", lambda side, *_: side.inspect())
     monkeypatch.setattr(compare, "caught_up", lambda *_: 0.0)
 
 

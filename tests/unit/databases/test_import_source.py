@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from bulkhead.errors import SettingsError
-from bulkhead.operations.database_import.source import Source, in_passfile, parse, password_of
+from bulkhead.operations.commands.database_import.source import Source, in_passfile, parse, password_of
 
 SHOP = Source("192.0.2.7", 5432, "shop", "mover")
 

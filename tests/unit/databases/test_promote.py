@@ -6,7 +6,7 @@ import pytest
 
 from bulkhead.cluster.etcd import Call
 from bulkhead.errors import FailedError
-from bulkhead.operations.databases.promote import remove_stale_members
+from bulkhead.operations.commands.databases.promote import remove_stale_members
 
 SURVIVOR = "192.0.2.1"
 

@@ -15,11 +15,11 @@ from bulkhead.cluster import history as shared_history
 from bulkhead.cluster import patroni
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, HostError, OvertakenError, RefusedError
-from bulkhead.operations.base import Operation
-from bulkhead.operations.restore.cluster import follows
-from bulkhead.operations.restore.plan import Member, RestorePlan
-from bulkhead.operations.restore.run import RestoreRequest, run
-from bulkhead.operations.restore.source import Backup
+from bulkhead.operations.commands.restore.run import RestoreRequest, run
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.databases.restore.cluster import follows
+from bulkhead.operations.tiers.databases.restore.plan import DatabaseHost, RestorePlan
+from bulkhead.operations.tiers.databases.restore.source import Backup
 
 HOUR = 3600.0
 GB = 10**9
@@ -32,7 +32,7 @@ class Databases:
         now = time.time()
         backups = (Backup("first", "full", now - 5 * HOUR, now - 4 * HOUR, 24 * GB),)
         self.members = {
-            name: Member(name, name == "db1", name != "db1", 7, now, 20 * GB, 30 * GB, backups)
+            name: DatabaseHost(name, name == "db1", name != "db1", 7, now, 20 * GB, 30 * GB, backups)
             for name in ("db1", "db2", "db3")
         }
         self.calls: list[str] = []
@@ -44,7 +44,7 @@ class Databases:
             raise self.failing.pop(step)
         self.calls.append(step)
 
-    def look(self) -> Mapping[str, Member]:
+    def inspect(self) -> Mapping[str, DatabaseHost]:
         return self.members
 
     def restore(self, plan: RestorePlan, _note: Callable[[str], None]) -> Mapping[str, Any]:
@@ -262,5 +262,7 @@ def test_a_standby_on_an_old_timeline_does_not_follow() -> None:
         ("db2", "replica", "streaming", 7),
         ("db3", "replica", "streaming", 11),
     )
-    members = {name: patroni.Member(name, role, state, line, 0, False) for name, role, state, line in listed}
+    members = {
+        name: patroni.PatroniMember(name, role, state, line, 0, False) for name, role, state, line in listed
+    }
     assert [name for name in members if follows(members, name)] == ["db3"]

@@ -12,9 +12,9 @@ from bulkhead.node.postgres_backup.archive import Archive, missing
 from bulkhead.node.postgres_backup.plan import DAY_SECONDS, Backup, expired
 from bulkhead.node.postgres_backup.repository import Database
 from bulkhead.node.postgres_backup.timelines import NO_TARGET, SEGMENT_BYTES
-from bulkhead.operations.restore.choice import source_from
-from bulkhead.operations.restore.clients import migrations_in
-from bulkhead.operations.restore.moment import moment_of
+from bulkhead.operations.skeleton.moment import moment_of
+from bulkhead.operations.tiers.databases.restore.choice import source_from
+from bulkhead.operations.tiers.databases.restore.clients import migrations_in
 
 
 class Listing:

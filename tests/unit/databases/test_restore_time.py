@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 import pytest
 
 from bulkhead.errors import SettingsError
-from bulkhead.operations.restore.moment import parse
-from bulkhead.operations.restore.source import Backup, Restored, source_of
+from bulkhead.operations.skeleton.moment import parse
+from bulkhead.operations.tiers.databases.restore.source import Backup, Restored, source_of
 
 
 @pytest.fixture(autouse=True)
@@ -84,7 +84,7 @@ def test_the_last_backup_before_the_time() -> None:
 
 def test_after_a_restore_a_time_means_what_was_served_then() -> None:
     # At 50 the cluster stopped, went back to 30 and served again from 60 on.
-    restores = [Restored(target=30, stopped=50, led=60, timeline=3)]
+    restores = [Restored(target=30, stopped=50, resumed=60, timeline=3)]
     assert chosen(45, restores) == ("at40", "3"), "the abandoned branch, with its own backup"
     assert chosen(25, restores) == ("at20", "3")
     assert chosen(70, restores) == ("at20", "latest"), "the backup of 40 has changes that are gone"
@@ -94,8 +94,8 @@ def test_after_a_restore_a_time_means_what_was_served_then() -> None:
 def test_a_restore_can_be_undone_by_another_one() -> None:
     # Back to 30, and then to the moment before that restore.
     restores = [
-        Restored(target=30, stopped=50, led=60, timeline=3),
-        Restored(target=49, stopped=70, led=75, timeline=5),
+        Restored(target=30, stopped=50, resumed=60, timeline=3),
+        Restored(target=49, stopped=70, resumed=75, timeline=5),
     ]
     assert chosen(78, restores) == ("at40", "latest"), "at 78 the cluster has what it had at 49"
     assert chosen(65, restores) == ("at20", "5")

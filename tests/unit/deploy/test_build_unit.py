@@ -8,7 +8,7 @@ import pytest
 
 from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host
-from bulkhead.operations.deploy.build_unit import command_line, memory_error
+from bulkhead.operations.releases.build.unit import command_line, memory_error
 
 BUILDER = Host("builder1", "", "", {})
 

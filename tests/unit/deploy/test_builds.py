@@ -16,9 +16,9 @@ from uv import find_uv_bin
 
 from bulkhead.node.build_release import packages
 from bulkhead.node.release.receive import unpack
-from bulkhead.operations.deploy import additions
-from bulkhead.operations.deploy import build as builds
-from bulkhead.operations.deploy.build import find_or_build
+from bulkhead.operations.releases.build import additions
+from bulkhead.operations.releases.build import run as builds
+from bulkhead.operations.releases.build.run import find_or_build
 from tests.scenario import only_long
 from tests.sources import PROJECT, package, repository, write
 

@@ -16,12 +16,13 @@ from bulkhead.cluster.connections import Result
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import Error, FailedError, RefusedError, RolledBackError, SettingsError
-from bulkhead.operations.deploy import cluster as real
-from bulkhead.operations.deploy import facts, prepare
-from bulkhead.operations.deploy import run as subject
-from bulkhead.operations.deploy.cluster import RealDeployCluster
-from bulkhead.operations.deploy.release import PROGRAM, Manifest, Release
-from bulkhead.operations.deploy.request import DeployRequest
+from bulkhead.operations.commands.deploy import prepare
+from bulkhead.operations.commands.deploy import run as subject
+from bulkhead.operations.commands.deploy.request import DeployRequest
+from bulkhead.operations.releases.manifest import PROGRAM, Manifest, Release
+from bulkhead.operations.tiers.app_servers import drain
+from bulkhead.operations.tiers.application import facts
+from bulkhead.operations.tiers.application.cluster import RealDeployCluster
 
 ID = "0123456789ab"
 OLD = "ba9876543210"
@@ -139,7 +140,7 @@ class Nodes:
     def put(self, host: Host, *_: Any, **__: Any) -> None:
         self.calls.append(f"{host.name} put")
 
-    def each(self, hosts: Any, function: Any, **_: Any) -> dict[str, Any]:
+    def map_hosts(self, hosts: Any, function: Any, **_: Any) -> dict[str, Any]:
         results: dict[str, Any] = {}
         for host in hosts:
             try:
@@ -311,7 +312,7 @@ def test_migration_timeout_comes_from_the_inventory(
         timeouts[arguments.split()[0]] = seconds
         return ""
 
-    monkeypatch.setattr(real, "call", call)
+    monkeypatch.setattr("bulkhead.operations.tiers.application.cluster.call", call)
     slow = with_variables(inventory, release_migrate_deadline_seconds=7200)
     cluster = real_cluster(slow)
     cluster.migrate("app1", ID)
@@ -322,9 +323,9 @@ def test_statistics_are_cached_until_the_next_mark(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     reads: list[str] = []
-    monkeypatch.setattr(real, "SHARED_SECONDS", 1000)
-    monkeypatch.setattr(facts, "ask_balancers", lambda *_: (reads.append("again"), ({}, {}))[1])
-    connections = SimpleNamespace(each=lambda hosts, _act: dict.fromkeys(host.name for host in hosts))
+    monkeypatch.setattr(drain, "SHARED_SECONDS", 1000)
+    monkeypatch.setattr(drain, "ask_balancers", lambda *_: (reads.append("again"), ({}, {}))[1])
+    connections = SimpleNamespace(map_hosts=lambda hosts, _act: dict.fromkeys(host.name for host in hosts))
     inventory = cluster_fakes.inventory(application=APPLICATION)
     cluster = real_cluster(inventory, connections)
     for _ in range(3):

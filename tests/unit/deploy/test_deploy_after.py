@@ -6,8 +6,8 @@ import pytest
 from rollout_fakes import NEW, OLD, POOLS, TARGET, Played, balancers, node, nodes
 
 from bulkhead.errors import PartialError
-from bulkhead.operations.deploy import resume
-from bulkhead.operations.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, lines, make_plan
+from bulkhead.operations.commands.deploy import resume
+from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, lines, make_plan
 from tests.unit.deploy.test_deploy_run import SETTINGS, Operation, hosts_of
 
 WARM = ("python", "manage.py", "warm")

@@ -4,7 +4,7 @@ import pytest
 
 from bulkhead.config.inventory import load
 from bulkhead.errors import SettingsError
-from bulkhead.operations.deploy.environment import of_hosts
+from bulkhead.operations.commands.deploy.environment import of_hosts
 from tests.sources import write
 
 pytestmark = pytest.mark.real_programs

@@ -10,9 +10,9 @@ from cluster_fakes import inventory
 from bulkhead.cluster.connections import Result
 from bulkhead.config import places
 from bulkhead.errors import CommandError, HostError
-from bulkhead.operations.base import print_line
-from bulkhead.operations.deploy.failure import failure
-from bulkhead.operations.deploy.run import to_screen
+from bulkhead.operations.commands.deploy.run import to_screen
+from bulkhead.operations.releases.failure import failure
+from bulkhead.operations.skeleton.operation import print_line
 from bulkhead.terminal.live import View
 from bulkhead.terminal.screen import Steps
 

@@ -14,9 +14,10 @@ from rollout_fakes import NEW, POOLS, Killed, Played, balancers
 
 from bulkhead.cluster.haproxy import Statistics
 from bulkhead.errors import FailedError
-from bulkhead.operations.deploy import node as switcher
-from bulkhead.operations.deploy import resume
-from bulkhead.operations.deploy.plan import DEPLOY, Mark, ServerPool
+from bulkhead.operations.commands.deploy import resume
+from bulkhead.operations.commands.deploy.plan import DEPLOY
+from bulkhead.operations.tiers.app_servers import drain
+from bulkhead.operations.tiers.app_servers.pools import Mark, ServerPool
 from tests.unit.deploy.test_deploy_run import Operation, assert_healthy, hosts_of
 
 API = replace(POOLS[0], name="api")
@@ -25,8 +26,8 @@ BEGAN = {"operation": DEPLOY, "release": NEW, "by": "ann@desk", "at": "today", "
 
 @pytest.fixture(autouse=True)
 def _no_waits(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(switcher, "POLL_SECONDS", 0)
-    monkeypatch.setattr(switcher, "UP_SECONDS", 0)
+    monkeypatch.setattr(drain, "POLL_SECONDS", 0)
+    monkeypatch.setattr(drain, "UP_SECONDS", 0)
 
 
 def entry(event: str, host: str = "app1", **fields: Any) -> dict[str, Any]:

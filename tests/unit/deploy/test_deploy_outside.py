@@ -11,8 +11,8 @@ from cluster_fakes import inventory as make_inventory
 from rollout_fakes import NEW, OLD, POOLS, TARGET, balancers, nodes
 
 from bulkhead.errors import FailedError
-from bulkhead.operations.deploy import outside
-from bulkhead.operations.deploy.plan import DEPLOY, make_plan
+from bulkhead.operations.commands.deploy.judge import outside
+from bulkhead.operations.commands.deploy.plan import DEPLOY, make_plan
 from tests.unit.deploy.test_deploy import APPLICATION
 
 

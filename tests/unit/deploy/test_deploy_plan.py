@@ -8,11 +8,13 @@ import pytest
 from rollout_fakes import NEW, OLD, POOLS, TARGET, balancers, node, nodes
 
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations.deploy import facts, migrations
-from bulkhead.operations.deploy.facts import DeployFacts, require_sound
-from bulkhead.operations.deploy.plan import ROLLBACK, DeployPlan, ServerPool, lines, make_plan, sizes
-from bulkhead.operations.deploy.settings import settings_of
-from bulkhead.operations.deploy.verdict import Bounds
+from bulkhead.operations.commands.deploy import migrations
+from bulkhead.operations.commands.deploy.judge.verdict import Bounds
+from bulkhead.operations.commands.deploy.plan import ROLLBACK, DeployPlan, lines, make_plan, sizes
+from bulkhead.operations.commands.deploy.settings import settings_of
+from bulkhead.operations.tiers.app_servers import pools as app_servers_pools
+from bulkhead.operations.tiers.app_servers.pools import ServerPool
+from bulkhead.operations.tiers.application.facts import DeployFacts, require_sound
 
 
 def names(count: int) -> list[str]:
@@ -269,8 +271,8 @@ def test_unreachable_hosts_count_against_max_failed() -> None:
 
 
 def test_agreeing_load_balancers_report_their_drains() -> None:
-    assert facts.disagreements(POOLS, balancers(names(2))) == []
-    assert facts.drained_in(balancers(names(2), drained=["app1"]), POOLS) == {("app1", "web")}
+    assert app_servers_pools.disagreements(POOLS, balancers(names(2))) == []
+    assert app_servers_pools.drained_in(balancers(names(2), drained=["app1"]), POOLS) == {("app1", "web")}
 
 
 # --- settings -----------------------------------------------------------------------------------------------

@@ -9,8 +9,8 @@ import pytest
 from rollout_fakes import NEW, OLD, POOLS, TARGET, Played, nodes
 
 from bulkhead.errors import LostError
-from bulkhead.operations.deploy import prune
-from bulkhead.operations.deploy.plan import DEPLOY, make_plan
+from bulkhead.operations.commands.deploy import prune
+from bulkhead.operations.commands.deploy.plan import DEPLOY, make_plan
 
 
 def kept(store: Path) -> list[str]:

@@ -2,7 +2,7 @@
 
 from rollout_fakes import POOLS, balancers
 
-from bulkhead.operations.deploy.watch import count_retries, retries_between
+from bulkhead.operations.commands.deploy.judge.watch import count_retries, retries_between
 
 
 def test_retries_survive_counter_resets_and_missed_readings() -> None:

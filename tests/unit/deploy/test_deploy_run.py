@@ -23,16 +23,20 @@ from bulkhead.errors import (
     RefusedError,
     RolledBackError,
 )
-from bulkhead.operations.deploy import node as switcher
-from bulkhead.operations.deploy import resume
-from bulkhead.operations.deploy.cluster import active_sockets, wrong_with
-from bulkhead.operations.deploy.facts import drained_in
-from bulkhead.operations.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, ServerPool, Target, lines, make_plan
-from bulkhead.operations.deploy.prune import spared
-from bulkhead.operations.deploy.run import Run
-from bulkhead.operations.deploy.settings import Settings
-from bulkhead.operations.deploy.verdict import Bounds
-from bulkhead.operations.deploy.watch import TrafficWatch
+from bulkhead.operations.commands.deploy import node as switcher
+from bulkhead.operations.commands.deploy import resume
+from bulkhead.operations.commands.deploy.judge.verdict import Bounds
+from bulkhead.operations.commands.deploy.judge.watch import TrafficWatch
+from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, lines, make_plan
+from bulkhead.operations.commands.deploy.prune import spared
+from bulkhead.operations.commands.deploy.run import Run
+from bulkhead.operations.commands.deploy.settings import Settings
+from bulkhead.operations.skeleton import stop as skeleton_stop
+from bulkhead.operations.tiers.app_servers import drain
+from bulkhead.operations.tiers.app_servers.drain import active_sockets
+from bulkhead.operations.tiers.app_servers.pools import ServerPool, drained_in
+from bulkhead.operations.tiers.application.cluster import wrong_with
+from bulkhead.operations.tiers.application.hosts import Target
 
 SETTINGS = Settings(
     batches="1,100%", at_once="25%", max_failed=0, bake_seconds=0, on_failure="rollback", keep_releases=5,
@@ -42,8 +46,8 @@ SETTINGS = Settings(
 
 @pytest.fixture(autouse=True)
 def _no_waits(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(switcher, "POLL_SECONDS", 0)
-    monkeypatch.setattr(switcher, "UP_SECONDS", 0)
+    monkeypatch.setattr(drain, "POLL_SECONDS", 0)
+    monkeypatch.setattr(drain, "UP_SECONDS", 0)
 
 
 class Screen:
@@ -433,7 +437,7 @@ def test_failed_migration_or_upload_switches_nothing() -> None:
 
 
 def test_parallel_calls_raise_the_most_serious_error() -> None:
-    errors: list[Exception] = [switcher.StoppedError(), LostError("The environment's lock was lost.")]
+    errors: list[Exception] = [skeleton_stop.StoppedError(), LostError("The environment's lock was lost.")]
     raised: list[Exception] = []
 
     def act(error: Exception) -> None:

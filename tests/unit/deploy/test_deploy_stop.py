@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from bulkhead.operations.stop import SIGNALS, stoppable
+from bulkhead.operations.skeleton.stop import SIGNALS, stoppable
 
 
 @pytest.fixture(autouse=True)

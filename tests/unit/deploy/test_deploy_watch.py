@@ -6,9 +6,9 @@ import time
 import pytest
 
 from bulkhead.cluster.traffic import Request
-from bulkhead.operations.deploy import watch
-from bulkhead.operations.deploy.plan import ServerPool
-from bulkhead.operations.deploy.watch import TrafficWatch
+from bulkhead.operations.commands.deploy.judge import watch
+from bulkhead.operations.commands.deploy.judge.watch import TrafficWatch
+from bulkhead.operations.tiers.app_servers.pools import ServerPool
 
 
 class Log:

@@ -15,15 +15,15 @@ from typing import Any
 
 import pytest
 
-from bulkhead.cluster.connections import Result, each
+from bulkhead.cluster.connections import Result, map_hosts
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import HostError, LostError
 from bulkhead.node import probes
 from bulkhead.node.release.packages import NEEDS_FULL_ARCHIVE
-from bulkhead.operations.deploy import distribution
-from bulkhead.operations.deploy.release import Manifest, Release
-from bulkhead.operations.deploy.staging import stage
+from bulkhead.operations.releases.manifest import Manifest, Release
+from bulkhead.operations.releases.store import distribution
+from bulkhead.operations.releases.store.staging import stage
 
 CONTENT = b"head, and the packages"
 SECONDS = 20
@@ -32,7 +32,7 @@ SECONDS = 20
 class Hosts:
     """Fake connections and actions. `fault` gets the host, the action and the source, and may fail it."""
 
-    each = staticmethod(each)
+    map_hosts = staticmethod(map_hosts)
 
     def __init__(self, archive: Path, count: int) -> None:
         self.archive = archive

@@ -11,10 +11,10 @@ from rollout_fakes import POOLS, Played, nodes
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FailedError, RefusedError, SettingsError
-from bulkhead.operations.base import Operation
-from bulkhead.operations.deploy import node as switcher
-from bulkhead.operations.drain import run, server
-from bulkhead.operations.drain.request import DrainRequest, typed
+from bulkhead.operations.commands.drain import run, server
+from bulkhead.operations.commands.drain.request import DrainRequest, command_line
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.app_servers import drain as app_servers_drain
 from tests.unit.deploy.test_deploy import APPLICATION
 
 SHOP = inventories.from_data(
@@ -40,12 +40,12 @@ SHOP = inventories.from_data(
 
 @pytest.fixture
 def inventory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inventory:
-    monkeypatch.setattr(switcher, "POLL_SECONDS", 0)
+    monkeypatch.setattr(app_servers_drain, "POLL_SECONDS", 0)
     return plain_inventory(release_store=str(tmp_path))
 
 
 def operation(inventory: Inventory, kind: str, request: DrainRequest) -> Operation:
-    name = typed(kind, request).removeprefix("bulkhead ")
+    name = command_line(kind, request).removeprefix("bulkhead ")
     return Operation(inventory, name, request.yes, request.dry_run, kind=kind)
 
 

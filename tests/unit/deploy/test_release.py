@@ -12,10 +12,10 @@ import pytest
 
 from bulkhead.config.application import Application, parse
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations.deploy.inputs import release_id, source_archive
-from bulkhead.operations.deploy.release import Manifest, Platform
-from bulkhead.operations.deploy.source import source_files
-from bulkhead.operations.deploy.store import file_digest, require_stored, stored
+from bulkhead.operations.releases.build.inputs import release_id, source_archive
+from bulkhead.operations.releases.build.source import source_files
+from bulkhead.operations.releases.manifest import Manifest, Platform
+from bulkhead.operations.releases.store.local import file_digest, require_stored, stored
 
 PLATFORM = Platform(python_abi="cpython-313-x86_64-linux-gnu", system="debian-13-x86_64")
 

@@ -126,7 +126,7 @@ def test_only_the_newest_release_needs_every_command(
     node.services = [services.Process("forge", "events", SERVICE, {})]
     systemd.restarts = 2
     monkeypatch.setattr(services.Process, "ask_ready", lambda *_: (False, "unknown command"))
-    monkeypatch.setattr(services.journal, "last_words", lambda _unit: "")
+    monkeypatch.setattr(services.journal, "last_output", lambda _unit: "")
     if is_refused:
         with pytest.raises(Refusal, match="unknown command"):
             switch.switch(node, release, None)

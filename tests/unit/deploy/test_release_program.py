@@ -155,7 +155,7 @@ def node(tmp_path: Path) -> Any:
         {"pools": [{**SERVICE, "name": "web"}]},
         {"queues": [{**SERVICE, "name": "default"}], "beat": [{**SERVICE, "name": "beat"}]},
     ]
-    return host.Node(settings, roles)
+    return host.ApplicationHost(settings, roles)
 
 
 def test_drain_marks_the_host_first_and_leaves_pools_running(node: Any, systemd: Systemd) -> None:
@@ -264,7 +264,7 @@ def test_unit_that_crashed_twice_fails_immediately(
 ) -> None:
     systemd.running.remove(QUEUE)
     systemd.restarts = 2
-    monkeypatch.setattr(journal, "last_words", lambda unit: f"last words of {unit}")
+    monkeypatch.setattr(journal, "last_output", lambda unit: f"last words of {unit}")
     monkeypatch.setattr(services.Pool, "ask_ready", lambda *_: (True, ""))
     with pytest.raises(
         Refusal, match=f"{QUEUE}: .* it exited 2 times; inactive/running: a=b\nlast words of {QUEUE}"

@@ -9,7 +9,7 @@ import pytest
 from bulkhead.node.application.service_environment import read, text_of
 from bulkhead.node.release import settings
 from bulkhead.node.release.application import as_application
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.switch import move
 
 OLD, NEW = "a" * 12, "b" * 12
@@ -29,7 +29,7 @@ def node(tmp_path):
         (tmp_path / "releases" / release / "received.json").write_text('{"sha256": ""}')
     given = {"directory": tmp_path, "environment_file": str(tmp_path / "etc/environment")}
     given |= {"migrate": [], "migrate_deadline_seconds": 1, "groups": []}
-    node = Node({"application": grp.getgrgid(os.getgid()).gr_name, **given}, [])
+    node = ApplicationHost({"application": grp.getgrgid(os.getgid()).gr_name, **given}, [])
     move(node.current_link, OLD)
     converge(node, CONVERGED, "first")
     return node

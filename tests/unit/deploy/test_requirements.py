@@ -7,9 +7,9 @@ import pytest
 from uv import find_uv_bin
 
 from bulkhead.errors import SettingsError
-from bulkhead.operations.deploy import requirements
-from bulkhead.operations.deploy.poetry import allows
-from bulkhead.operations.deploy.source import Source
+from bulkhead.operations.releases.build import requirements
+from bulkhead.operations.releases.build.poetry import allows
+from bulkhead.operations.releases.build.source import Source
 from tests.sources import PROJECT, write
 
 HASH = f"--hash=sha256:{'0' * 64}"

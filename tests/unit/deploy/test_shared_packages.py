@@ -59,17 +59,17 @@ def builder(tmp_path: Path) -> Builder:
 
 
 @pytest.fixture
-def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> host.Node:
+def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> host.ApplicationHost:
     def run(command: list[Any], **options: Any) -> Any:
         return None if command[0] == "sync" else subprocess.run(command, **{"check": False, **options})
 
     monkeypatch.setattr(receive, "subprocess", SimpleNamespace(run=run))
     (tmp_path / "shop/releases").mkdir(parents=True)
     unused = dict.fromkeys(("environment_file", "migrate", "migrate_deadline_seconds", "groups"))
-    return host.Node({"application": "shop", "directory": tmp_path / "shop", **unused}, [])
+    return host.ApplicationHost({"application": "shop", "directory": tmp_path / "shop", **unused}, [])
 
 
-def install(node: host.Node, built: dict[str, Any], *, head: bool = False) -> Path:
+def install(node: host.ApplicationHost, built: dict[str, Any], *, head: bool = False) -> Path:
     file = node.directory / "archive"
     file.write_bytes(Path(built["archive"]).read_bytes()[: built["head_bytes" if head else "bytes"]])
     receive.receive(node, built["id"], built["sha256"], str(file), built["head_sha256"] if head else "")
@@ -105,7 +105,9 @@ STEPS: dict[str, Step] = {
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_build_step_changes_only_its_own_release(builder: Builder, node: host.Node, step: str) -> None:
+def test_build_step_changes_only_its_own_release(
+    builder: Builder, node: host.ApplicationHost, step: str
+) -> None:
     first = builder.build(FIRST)
     before = files_of(install(node, first))
     expected = {}
@@ -124,7 +126,7 @@ def test_copy_that_changed_between_builds_is_discarded(builder: Builder) -> None
 
 
 def test_head_gives_the_same_tree_as_the_full_archive(
-    builder: Builder, node: host.Node, tmp_path: Path
+    builder: Builder, node: host.ApplicationHost, tmp_path: Path
 ) -> None:
     first = install(node, builder.build(FIRST))
     built = builder.build(SECOND)
@@ -137,7 +139,9 @@ def test_head_gives_the_same_tree_as_the_full_archive(
 
 
 @pytest.mark.parametrize("wait", [True, False])
-def test_prune_leaves_the_other_release_complete(builder: Builder, node: host.Node, wait: bool) -> None:
+def test_prune_leaves_the_other_release_complete(
+    builder: Builder, node: host.ApplicationHost, wait: bool
+) -> None:
     write(node.releases / f"{remove.TRASH}interrupted/file", "")
     install(node, builder.build(FIRST))
     second = install(node, builder.build(SECOND), head=True)
@@ -150,7 +154,7 @@ def test_prune_leaves_the_other_release_complete(builder: Builder, node: host.No
     assert files_of(second) == before
 
 
-def test_partly_removed_release_can_be_received_again(builder: Builder, node: host.Node) -> None:
+def test_partly_removed_release_can_be_received_again(builder: Builder, node: host.ApplicationHost) -> None:
     tree = install(node, builder.build(FIRST))
     before = files_of(tree)
     (tree / "received.json").unlink()
@@ -159,7 +163,9 @@ def test_partly_removed_release_can_be_received_again(builder: Builder, node: ho
 
 
 @pytest.mark.parametrize("step", ["edit", "delete", "chmod", "prune"])
-def test_head_is_refused_without_intact_packages(builder: Builder, node: host.Node, step: str) -> None:
+def test_head_is_refused_without_intact_packages(
+    builder: Builder, node: host.ApplicationHost, step: str
+) -> None:
     faults: dict[str, Step] = {
         **STEPS,
         "edit": lambda tree: (tree / MODULE).write_text("version = 2\n"),
@@ -173,7 +179,7 @@ def test_head_is_refused_without_intact_packages(builder: Builder, node: host.No
     assert (install(node, built) / MODULE).read_text() == "version = 1\n"
 
 
-def test_corrupt_head_is_refused(builder: Builder, node: host.Node) -> None:
+def test_corrupt_head_is_refused(builder: Builder, node: host.ApplicationHost) -> None:
     install(node, builder.build(FIRST))
     with pytest.raises(Refusal, match="sha256"):
         install(node, {**builder.build(SECOND), "head_sha256": "0" * 64}, head=True)

@@ -3,7 +3,7 @@
 import pytest
 
 from bulkhead.config.application import Application
-from bulkhead.operations.deploy.facts import pools_of
+from bulkhead.operations.tiers.app_servers.pools import pools_of
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import pytest
 
 from bulkhead.config.application import parse
 from bulkhead.errors import SettingsError
-from bulkhead.operations.deploy import inputs
+from bulkhead.operations.releases.build import inputs
 from tests.sources import GIT, repository, submodule, write
 
 

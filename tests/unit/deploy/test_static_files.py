@@ -16,16 +16,18 @@ Add = Callable[..., Path]
 
 
 @pytest.fixture
-def node(tmp_path: Path) -> host.Node:
+def node(tmp_path: Path) -> host.ApplicationHost:
     settings = {
         "application": "shop", "directory": str(tmp_path), "environment_file": "", "migrate": [],
         "migrate_deadline_seconds": 1, "groups": [],
     }  # fmt: skip
-    return host.Node(settings, [{"static": {"url": "/static/", "directory": "staticfiles"}}, {"queues": []}])
+    return host.ApplicationHost(
+        settings, [{"static": {"url": "/static/", "directory": "staticfiles"}}, {"queues": []}]
+    )
 
 
 @pytest.fixture
-def add(node: host.Node) -> Add:
+def add(node: host.ApplicationHost) -> Add:
     def added(release: str, received: float, **files: str) -> Path:
         directory = node.releases / release / "app/staticfiles"
         (directory / "css").mkdir(parents=True)
@@ -38,18 +40,18 @@ def add(node: host.Node) -> Add:
     return added
 
 
-def served(node: host.Node) -> dict[str, str]:
+def served(node: host.ApplicationHost) -> dict[str, str]:
     return {path.name: path.read_text() for path in (node.static_link / "static/css").iterdir()}
 
 
-def test_files_of_all_releases_are_served_and_the_newest_wins(node: host.Node, add: Add) -> None:
+def test_files_of_all_releases_are_served_and_the_newest_wins(node: host.ApplicationHost, add: Add) -> None:
     add(OLD, 1, only_old="1", both="old")
     add(NEW, 2, only_new="2", both="new")
     static.collect(node)
     assert served(node) == {"only_old": "1", "only_new": "2", "both": "new"}
 
 
-def test_a_name_may_change_between_file_and_directory(node: host.Node, add: Add) -> None:
+def test_a_name_may_change_between_file_and_directory(node: host.ApplicationHost, add: Add) -> None:
     (add(OLD, 1, page="old") / "css/icons").mkdir()
     (node.releases / OLD / "app/staticfiles/css/icons/a").write_text("old")
     add(NEW, 2, icons="new")
@@ -57,7 +59,7 @@ def test_a_name_may_change_between_file_and_directory(node: host.Node, add: Add)
     assert served(node) == {"page": "old", "icons": "new"}
 
 
-def test_symlinks_in_a_release_are_followed(node: host.Node, add: Add) -> None:
+def test_symlinks_in_a_release_are_followed(node: host.ApplicationHost, add: Add) -> None:
     directory = add(OLD, 1)
     (directory / "real").write_text("text")
     (directory / "css/link").symlink_to("../real")
@@ -65,7 +67,7 @@ def test_symlinks_in_a_release_are_followed(node: host.Node, add: Add) -> None:
     assert served(node) == {"link": "text"}
 
 
-def test_files_are_removed_with_their_release(node: host.Node, add: Add) -> None:
+def test_files_are_removed_with_their_release(node: host.ApplicationHost, add: Add) -> None:
     add(OLD, 1, only_old="1", both="old")
     add(NEW, 2, both="new")
     static.collect(node)
@@ -75,7 +77,7 @@ def test_files_are_removed_with_their_release(node: host.Node, add: Add) -> None
     assert len(list(node.directory.glob("static-*"))) == 1
 
 
-def test_collect_is_idempotent(node: host.Node, add: Add) -> None:
+def test_collect_is_idempotent(node: host.ApplicationHost, add: Add) -> None:
     add(OLD, 1, only_old="1")
     static.collect(node)
     before = node.static_link.lstat().st_ino
@@ -83,7 +85,7 @@ def test_collect_is_idempotent(node: host.Node, add: Add) -> None:
     assert node.static_link.lstat().st_ino == before
 
 
-def test_another_archive_of_a_release_replaces_its_files(node: host.Node, add: Add) -> None:
+def test_another_archive_of_a_release_replaces_its_files(node: host.ApplicationHost, add: Add) -> None:
     directory = add(OLD, 1, both="old")
     static.collect(node)
     (directory / "css/both").unlink()
@@ -93,7 +95,7 @@ def test_another_archive_of_a_release_replaces_its_files(node: host.Node, add: A
     assert served(node) == {"both": "repaired"}
 
 
-def test_a_release_without_the_directory_is_refused(node: host.Node, add: Add) -> None:
+def test_a_release_without_the_directory_is_refused(node: host.ApplicationHost, add: Add) -> None:
     tree = add(OLD, 1).parents[1]
     static.require(node, OLD, tree)
     node.static["directory"] = "public"
@@ -101,7 +103,7 @@ def test_a_release_without_the_directory_is_refused(node: host.Node, add: Add) -
         static.require(node, OLD, tree)
 
 
-def test_a_host_without_static_files_has_no_directory_for_them(node: host.Node, add: Add) -> None:
+def test_a_host_without_static_files_has_no_directory_for_them(node: host.ApplicationHost, add: Add) -> None:
     add(OLD, 1)
     static.collect(node)
     node.static = {}

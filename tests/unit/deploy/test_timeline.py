@@ -3,7 +3,7 @@
 import xml.etree.ElementTree as ElementTree
 
 from bulkhead.cluster.traffic import Second
-from bulkhead.operations.deploy.timeline import MANY, Event, svg
+from bulkhead.operations.commands.deploy.timeline import MANY, Event, svg
 
 SVG = "{http://www.w3.org/2000/svg}"
 START = 1_700_000_000.0

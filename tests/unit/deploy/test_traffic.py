@@ -147,7 +147,9 @@ class Balancers:
             raise response
         return Result(json.dumps(response), "", 0)
 
-    def each(self, hosts: Iterable[Host], function: Callable[[Host], Any], **_options: Any) -> dict[str, Any]:
+    def map_hosts(
+        self, hosts: Iterable[Host], function: Callable[[Host], Any], **_options: Any
+    ) -> dict[str, Any]:
         results: dict[str, Any] = {}
         for host in hosts:
             try:

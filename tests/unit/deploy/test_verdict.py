@@ -5,7 +5,7 @@ import random
 import pytest
 
 from bulkhead.cluster.traffic import Request
-from bulkhead.operations.deploy.verdict import Bounds, judge, tail
+from bulkhead.operations.commands.deploy.judge.verdict import Bounds, judge, tail
 
 BOUNDS = Bounds(error_share=0.02, latency_factor=3.0, least_requests=50)
 

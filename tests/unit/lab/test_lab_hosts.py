@@ -9,7 +9,7 @@ import yaml
 from bulkhead.config import inventory_files, places
 from bulkhead.config.places import FILES, lab_sources
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations import lab, light_lab
+from bulkhead.projects import lab, light_lab
 
 
 @pytest.fixture

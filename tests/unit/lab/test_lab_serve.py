@@ -10,7 +10,7 @@ from cluster_fakes import inventory
 
 from bulkhead.config import secrets
 from bulkhead.errors import SettingsError
-from bulkhead.operations.drills.lab import Nodes
+from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.status.outside import client_context
 from lab import serve
 

@@ -333,7 +333,7 @@ class Ending:
     def last(self) -> float:
         return self.now
 
-    def tell(self, _owns: dict[str, float], _claims: dict[str, Any]) -> None:
+    def announce(self, _owns: dict[str, float], _claims: dict[str, Any]) -> None:
         pass
 
     def listen(self, _guard: Any, seconds: float) -> None:

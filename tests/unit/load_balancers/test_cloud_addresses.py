@@ -13,7 +13,13 @@ import pytest
 
 from bulkhead.node.load_balancers import cloud_addresses
 from bulkhead.node.load_balancers.address_guard import Claim, Guard
-from bulkhead.node.load_balancers.cloud_addresses import CONTEST_SECONDS, LOOK, LOOK_SECONDS, TAKE, Keeper
+from bulkhead.node.load_balancers.cloud_addresses import (
+    CONTEST_SECONDS,
+    LOOK,
+    OWNER_POLL_SECONDS,
+    TAKE,
+    Keeper,
+)
 from bulkhead.node.owners import Owners
 
 V = "public1"
@@ -85,7 +91,7 @@ def test_late_api_call_is_corrected(world: World) -> None:
     world.away, world.owners = {"lb1"}, {"lb2"}
     world.run(10)
     world.away, world.place = set(), "eni-lb1"
-    world.run(LOOK_SECONDS + STEP)
+    world.run(OWNER_POLL_SECONDS + STEP)
     assert world.place == "eni-lb2"
     assert world.taken == ["lb1", "lb2", "lb2"]
 
@@ -111,7 +117,7 @@ def test_split_brain_does_not_make_the_route_flap(world: World) -> None:
     world.run(3600 - CONTEST_SECONDS)
     assert len(world.taken) < 20, f"{len(world.taken)} moves in an hour"
     world.split, world.owners = False, {"lb1"}
-    world.run(LOOK_SECONDS + STEP)
+    world.run(OWNER_POLL_SECONDS + STEP)
     assert world.place == "eni-lb1", "once they hear each other, the owner has it again without a wait"
 
 

@@ -44,17 +44,17 @@ from bulkhead.errors import (
     UnreachableError,
 )
 from bulkhead.node import probes
-from bulkhead.operations.drills import budgets, faults, page, picture, recovery
-from bulkhead.operations.drills import recording as seen
-from bulkhead.operations.drills.drill import Drill, target
-from bulkhead.operations.drills.faults import FAULTS
-from bulkhead.operations.drills.lab import Nodes
-from bulkhead.operations.drills.load import DATABASE, KEPT, NEW
-from bulkhead.operations.drills.page import Report
-from bulkhead.operations.drills.recovery import HEAL, back
-from bulkhead.operations.drills.run import DrillRequest, operate, require_meant
-from bulkhead.operations.drills.scene import clients_of
-from bulkhead.operations.drills.watch import ClaimReader, neighbours
+from bulkhead.operations.commands.drills import budgets, faults, page, picture, recovery
+from bulkhead.operations.commands.drills import recording as seen
+from bulkhead.operations.commands.drills.drill import Drill, target
+from bulkhead.operations.commands.drills.faults import FAULTS
+from bulkhead.operations.commands.drills.load import DATABASE, KEPT, NEW
+from bulkhead.operations.commands.drills.page import Report
+from bulkhead.operations.commands.drills.recovery import HEAL, back
+from bulkhead.operations.commands.drills.run import DrillRequest, operate, require_meant
+from bulkhead.operations.commands.drills.scene import clients_of
+from bulkhead.operations.commands.drills.watch import ClaimReader, neighbours
+from bulkhead.operations.skeleton.containers import Nodes
 
 LIMITS = {
     "drill_gap_ms": 500,
@@ -99,7 +99,7 @@ def test_gap_of_a_dead_address_lasts_until_the_end() -> None:
 
 def test_claim_holds_until_the_next_one_or_becomes_silent() -> None:
     recording = empty(began=0, fault_at=2, ended=10)
-    recording.words = [
+    recording.claims = [
         word(0.0, "lb1", PUBLIC1),
         word(0.25, "lb1", PUBLIC1),
         word(3.0, "lb2", PUBLIC1),
@@ -119,7 +119,7 @@ def test_claim_holds_until_the_next_one_or_becomes_silent() -> None:
 
 def test_overlap_lasts_while_both_hosts_claim_the_address() -> None:
     recording = empty(began=0, fault_at=1, ended=4)
-    recording.words = [
+    recording.claims = [
         *[word(tick / 4, "lb1", *([PUBLIC1] if tick < 8 else [])) for tick in range(16)],
         *[word(tick / 4, "lb2", *([PUBLIC1] if tick >= 6 else [])) for tick in range(16)],
     ]
@@ -140,7 +140,7 @@ def test_single_missed_request_is_not_a_notable_gap() -> None:
 
 def test_consecutive_claims_are_merged() -> None:
     recording = empty(ended=1800)
-    recording.words = [word(tick / 4, host, PUBLIC1) for tick in range(7200) for host in ("lb1", "lb2")]
+    recording.claims = [word(tick / 4, host, PUBLIC1) for tick in range(7200) for host in ("lb1", "lb2")]
     assert [span.owners for span in seen.spans(recording, PUBLIC1)][-1] == ("lb1", "lb2")
     assert len(seen._claims(recording, "lb1", PUBLIC1)) == 1
 
@@ -307,7 +307,7 @@ def test_busiest_host_is_the_target_and_addresses_move_back() -> None:
     addresses = make_inventory().virtual_addresses
     assert target(addresses, before, ["lb1", "lb2"]) == "lb1"
     assert target(addresses, {**before, "public1": "lb2"}, ["lb1", "lb2"]) == "lb2"
-    assert [str(move) for move in back(before, addresses, balancers.look())] == [
+    assert [str(move) for move in back(before, addresses, balancers.inspect())] == [
         "public1 (192.0.2.101): lb2 -> lb1"
     ]
 
@@ -336,7 +336,7 @@ class Stage:
         self.mending: Callable[[], None] = lambda: None
         self.struck = False
 
-    def well(self) -> bool:
+    def is_healthy(self) -> bool:
         self.log.append("looks")
         return self.healthy
 
@@ -349,7 +349,7 @@ class Stage:
     @contextlib.contextmanager
     def watch(self) -> Iterator[Any]:
         self.log.append("watch")
-        yield SimpleNamespace(words=frozen().words, reached=[], heard=lambda: {"lb1", "lb2"})
+        yield SimpleNamespace(claims=frozen().claims, reached=[], heard=lambda: {"lb1", "lb2"})
         self.log.append("watched")
 
     @contextlib.contextmanager
@@ -371,12 +371,12 @@ class Stage:
         self.struck = True
         self.balancers.where.update(public1="lb2", internal="lb2")
 
-    def mend(self, _fault: faults.Fault, host: str) -> None:
+    def repair(self, _fault: faults.Fault, host: str) -> None:
         self.mending()
         self.log.append(f"repair {host}")
         self.struck = False
 
-    def mend_all(self) -> None:
+    def repair_all(self) -> None:
         self.log.append("repair all")
         self.mending()
 
@@ -501,8 +501,8 @@ def test_ignored_sighup_stays_ignored(stage: Stage) -> None:
 
 
 def test_failed_failback_is_a_failure_not_a_refusal(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recovery, "WELL_SECONDS", 0.0)
-    monkeypatch.setattr(recovery, "WELL_POLL_SECONDS", 0.01)
+    monkeypatch.setattr(recovery, "HEALTHY_SECONDS", 0.0)
+    monkeypatch.setattr(recovery, "HEALTHY_POLL_SECONDS", 0.01)
 
     def fill_disk() -> None:
         stage.balancers.told["lb1"] = replace(stage.balancers.told["lb1"], free={"/": 0.01})
@@ -553,7 +553,7 @@ def test_lost_lock_is_not_retried(stage: Stage, monkeypatch: pytest.MonkeyPatch)
 @pytest.mark.usefixtures("clock")
 @pytest.mark.parametrize("begin", [healing, drill])
 def test_briefly_unreachable_load_balancer_is_retried(stage: Stage, begin: Callable[[Stage], Any]) -> None:
-    well, asked = stage.well, []
+    well, asked = stage.is_healthy, []
 
     def boots() -> bool:
         asked.append(1)
@@ -561,7 +561,7 @@ def test_briefly_unreachable_load_balancer_is_retried(stage: Stage, begin: Calla
             raise UnreachableError("lb1", "no answer in time")
         return well()
 
-    stage.well = boots
+    stage.is_healthy = boots
     if begin is healing:
         asked.append(0)  # a drill checks once before it begins
     begin(stage)
@@ -573,7 +573,7 @@ def test_load_balancer_that_never_recovers_is_a_failure(stage: Stage) -> None:
     def away() -> bool:
         raise UnreachableError("lb1", "no answer in time")
 
-    stage.mending = lambda: setattr(stage, "well", away)
+    stage.mending = lambda: setattr(stage, "is_healthy", away)
     with pytest.raises(FailedError, match="not healthy: lb1: no answer in time") as failed:
         drill(stage)
     assert "bulkhead drill heal" in failed.value.hint
@@ -711,7 +711,7 @@ def podman(folder: Path, *, state: str = "paused") -> Nodes:
 
 @pytest.mark.parametrize(("state", "verb"), [("paused", "unpause"), ("exited", "start"), ("running", None)])
 def test_lab_host_is_unpaused_or_started(tmp_path: Path, state: str, verb: str | None) -> None:
-    podman(tmp_path, state=state).mend("lb1")
+    podman(tmp_path, state=state).repair("lb1")
     calls = (tmp_path / "calls").read_text().splitlines()
     assert calls[1:] == ([f"{verb} bulkhead-lab-lb1"] if verb else [])
 
@@ -735,7 +735,7 @@ def test_failed_freeze_is_retried(tmp_path: Path) -> None:
 
 
 def test_podman_failure_is_one_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("bulkhead.operations.drills.lab.AGAIN_SECONDS", 0.1)
+    monkeypatch.setattr("bulkhead.operations.skeleton.containers.AGAIN_SECONDS", 0.1)
     (tmp_path / "podman").write_text("#!/bin/sh\necho 'no such container' >&2; exit 125\n")
     (tmp_path / "podman").chmod(0o755)
     with pytest.raises(FailedError, match="no such container"):

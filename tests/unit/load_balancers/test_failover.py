@@ -12,7 +12,7 @@ from balancer_fakes import EVERYWHERE, HOME, Balancers
 from clock_fake import Clock
 from cluster_fakes import gone, inventory, server, statistics
 
-from bulkhead.cluster.connections import Result, each
+from bulkhead.cluster.connections import Result, map_hosts
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import (
     CancelledError,
@@ -22,14 +22,15 @@ from bulkhead.errors import (
     SettingsError,
     UnreachableError,
 )
-from bulkhead.operations import machine
-from bulkhead.operations.base import Operation
-from bulkhead.operations.failover import handover, move, operation
-from bulkhead.operations.failover.balancers import Carried, HandOverState, RealLoadBalancers
-from bulkhead.operations.failover.fitness import require_fit
-from bulkhead.operations.failover.move import Move
-from bulkhead.operations.failover.neighbours import NeighbourTable
-from bulkhead.operations.maintenance import load_balancers as upkeep
+from bulkhead.operations.commands import failover as failover_command
+from bulkhead.operations.commands.maintenance import load_balancers as upkeep
+from bulkhead.operations.skeleton import machine
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.load_balancers import failover, handover, move
+from bulkhead.operations.tiers.load_balancers.balancers import Carried, HandOverState, RealLoadBalancers
+from bulkhead.operations.tiers.load_balancers.move import Move
+from bulkhead.operations.tiers.load_balancers.neighbours import NeighbourTable
+from bulkhead.operations.tiers.load_balancers.readiness import require_ready
 from bulkhead.status.outside import Answer
 
 V1, V2, INTERNAL = (vip.address for vip in EVERYWHERE)
@@ -47,12 +48,14 @@ def environment(tmp_path: Path) -> Inventory:
 def fail_back(
     environment: Inventory, pair: Balancers, *, yes: bool = True, dry_run: bool = False, seconds: int = 1
 ) -> None:
-    operation.run(Operation(environment, "lb.failback", yes, dry_run), pair, move.home, seconds=seconds)
+    failover_command.run(
+        Operation(environment, "lb.failback", yes, dry_run), pair, move.home, seconds=seconds
+    )
 
 
 def fail_over(environment: Inventory, pair: Balancers, operand: str | None) -> None:
     wanted = Operation(environment, "lb.failover", yes=True)
-    operation.run(wanted, pair, partial(move.away, operand), what=operand, seconds=1)
+    failover_command.run(wanted, pair, partial(move.away, operand), what=operand, seconds=1)
 
 
 def maintain(
@@ -118,7 +121,7 @@ def test_connections_left_at_the_deadline_are_counted(
 ) -> None:
     pair = Balancers(public2="lb1")
     pair.open = {V2: {"443": 2, "22": 1}}
-    monkeypatch.setattr(operation, "drain_seconds", lambda _address, _given: 0)
+    monkeypatch.setattr(failover, "drain_seconds", lambda _address, _given: 0)
     fail_back(environment, pair)
     output = capsys.readouterr().out
     assert "open connections: 1 on port 22, 2 on port 443; deadline" in output
@@ -280,14 +283,14 @@ def test_lost_lock_stops_the_drain(environment: Inventory, method: str) -> None:
 
 def test_internal_addresses_have_a_shorter_deadline() -> None:
     public, _, internal = EVERYWHERE
-    assert operation.drain_seconds(public, None) > 5 * operation.drain_seconds(internal, None)
-    assert operation.drain_seconds(internal, 300) == 300
+    assert failover.drain_seconds(public, None) > 5 * failover.drain_seconds(internal, None)
+    assert failover.drain_seconds(internal, 300) == 300
 
 
 @pytest.mark.parametrize("given", ["0", "-1", "ten", "1.5", "99999999", "", "²"])
 def test_invalid_deadline_is_refused(given: str) -> None:
     with pytest.raises(SettingsError, match="--drain-deadline must be"):
-        operation.deadline(given)
+        failover.deadline(given)
 
 
 def test_failover_of_a_host_moves_all_its_addresses(environment: Inventory) -> None:
@@ -578,13 +581,13 @@ def test_refuses_without_exactly_one_owner(environment: Inventory, owner: str, m
     if message == "2 owners":
         everything = frozenset(vip.address for vip in EVERYWHERE)
         nodes = {name: replace(node, addresses=everything) for name, node in pair.nodes.items()}
-        pair.look = lambda: nodes
+        pair.inspect = lambda: nodes
     assert message in refusal(environment, pair).message
 
 
 def test_owner_that_is_not_a_load_balancer_is_refused() -> None:
     with pytest.raises(RefusedError, match="assigns public1 to app1, which is not a load balancer"):
-        move.home((replace(EVERYWHERE[0], owner="app1"),), Balancers().look())
+        move.home((replace(EVERYWHERE[0], owner="app1"),), Balancers().inspect())
 
 
 def test_failover_of_the_only_load_balancer_is_refused() -> None:
@@ -594,7 +597,7 @@ def test_failover_of_the_only_load_balancer_is_refused() -> None:
 
 def test_ready_standby_is_accepted() -> None:
     pair = Balancers()
-    require_fit([Move(EVERYWHERE[0], "lb1", "lb2")], pair.look(), pair.tell(), pair)
+    require_ready([Move(EVERYWHERE[0], "lb1", "lb2")], pair.inspect(), pair.hand_over_states(), pair)
 
 
 @pytest.mark.parametrize(
@@ -606,7 +609,7 @@ def test_pooled_connections_are_closed_while_requests_are_paused(
     pair = Balancers()
     pair.open[INTERNAL], pair.long_transactions = {"5432": 4}, long_transactions
     start = clock.monotonic()
-    operation.run(
+    failover_command.run(
         Operation(environment, "lb.failover", yes=True), pair, partial(move.away, "internal"), seconds=seconds
     )
     assert waited <= clock.monotonic() - start <= waited + 2
@@ -824,7 +827,7 @@ class FakeSsh:
         self.said, self.silent = output, silent
         self.asked: list[tuple[str, str]] = []
 
-    each = staticmethod(each)
+    map_hosts = staticmethod(map_hosts)
 
     def run(self, host: Any, command: str, **_: Any) -> Result:
         self.asked.append((host.name, command))

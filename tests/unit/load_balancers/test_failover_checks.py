@@ -15,9 +15,10 @@ from cluster_fakes import gone, inventory, server, statistics
 
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, RefusedError, UnreachableError
-from bulkhead.operations.base import Operation
-from bulkhead.operations.failover import move, operation
-from bulkhead.operations.maintenance import load_balancers as upkeep
+from bulkhead.operations.commands import failover
+from bulkhead.operations.commands.maintenance import load_balancers as upkeep
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.load_balancers import move
 
 V1, V2, INTERNAL = (vip.address for vip in EVERYWHERE)
 
@@ -33,12 +34,12 @@ def environment(tmp_path: Path) -> Inventory:
 def fail_back(
     environment: Inventory, pair: Balancers, *, yes: bool = True, dry_run: bool = False, seconds: int = 1
 ) -> None:
-    operation.run(Operation(environment, "lb.failback", yes, dry_run), pair, move.home, seconds=seconds)
+    failover.run(Operation(environment, "lb.failback", yes, dry_run), pair, move.home, seconds=seconds)
 
 
 def fail_over(environment: Inventory, pair: Balancers, operand: str | None) -> None:
     wanted = Operation(environment, "lb.failover", yes=True)
-    operation.run(wanted, pair, partial(move.away, operand), what=operand, seconds=1)
+    failover.run(wanted, pair, partial(move.away, operand), what=operand, seconds=1)
 
 
 def maintain(
@@ -271,9 +272,9 @@ def test_unreachable_load_balancer_after_the_move_is_a_failure(environment: Inve
         if how == "it is away":
             pair.nodes["lb1"] = gone("lb1")
         else:
-            pair.tell = tell
+            pair.hand_over_states = hand_over_states
 
-    def tell() -> Any:
+    def hand_over_states() -> Any:
         raise UnreachableError("lb1", "no answer in time")
 
     breaks_after(pair, damage)

@@ -64,7 +64,7 @@ class Node:
         )  # fmt: skip
         return result.stdout if check else result.stderr
 
-    def tell(self) -> dict[str, Any]:
+    def hand_over_states(self) -> dict[str, Any]:
         state: dict[str, Any] = json.loads(self("tell"))
         return state
 
@@ -117,7 +117,7 @@ def test_installing_the_rules_is_idempotent(node: Node) -> None:
 
 
 def hand_over_missing(node: Node) -> list[str]:
-    missing: list[str] = node.tell()["missing"]
+    missing: list[str] = node.hand_over_states()["missing"]
     return missing
 
 
@@ -165,12 +165,12 @@ def test_forwarding_and_kept_address_expire(node: Node, address: str, peer: str)
     node("lay")
     node("carry", address, peer, "6")
     node("keep", address, "1")
-    state = node.tell()
+    state = node.hand_over_states()
     assert state["carried"][address]["to"] == peer
     assert 0 < state["carried"][address]["seconds"] <= 6
     assert 1 <= state["kept"][address] <= 1 + hand_over.MARGIN_SECONDS
     state = poll_until(
-        node.tell,
+        node.hand_over_states,
         lambda state: not (state["carried"] or state["kept"]),
         seconds=30,
         poll_seconds=0.2,
@@ -184,10 +184,10 @@ def test_repeated_carry_extends_the_limit_and_survives_a_reload(node: Node) -> N
     node("carry", "192.0.2.101", "192.0.2.12", "5")
     node("carry", "192.0.2.101", "192.0.2.12", "500")
     node("lay")
-    assert node.tell()["carried"]["192.0.2.101"]["seconds"] > 400
+    assert node.hand_over_states()["carried"]["192.0.2.101"]["seconds"] > 400
     node("end", "192.0.2.101")
     node("end", "192.0.2.101")
-    assert node.tell()["carried"] == {}
+    assert node.hand_over_states()["carried"] == {}
 
 
 def test_conntrack_is_flushed_unless_the_address_is_kept(node: Node) -> None:
@@ -247,7 +247,7 @@ def test_role_and_program_use_the_same_marks() -> None:
 def test_own_names_and_addresses_get_placeholders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(hand_over, "MEMBERS", tmp_path / "members")
     (tmp_path / "members").write_text(json.dumps(MEMBERS))
-    assert hand_over.own_words() == {
+    assert hand_over.own_identifiers() == {
         "lb1": "member0", "192.0.2.11": "address0", "lb2": "member1", "192.0.2.12": "address1",
     }  # fmt: skip
 

@@ -211,7 +211,7 @@ def test_old_workers_are_handled_after_a_timeout(tmp_path: Path, monkeypatch: py
     settings = tmp_path / "bulkhead.json"
     settings.write_text('{"start_down": ["postgres_primary"]}')
     monkeypatch.setattr(old, "SETTINGS", settings)
-    monkeypatch.setattr(old, "SECONDS_BETWEEN_LOOKS", 0)
+    monkeypatch.setattr(old, "POLL_SECONDS", 0)
     down = marks.render(state(server("postgres_primary/db1", up=False)))
     answers = {
         "show proc": [old.LateError(), PROCESSES, ""],

@@ -7,9 +7,9 @@ import pytest
 from balancer_fakes import EVERYWHERE, MACS, Balancers
 from cluster_fakes import inventory, server, statistics
 
-from bulkhead.operations.failover import invariants
-from bulkhead.operations.failover.invariants import INVARIANTS, Observations, neighbours_agree
-from bulkhead.operations.failover.neighbours import NeighbourTable, parse
+from bulkhead.operations.tiers.load_balancers import invariants
+from bulkhead.operations.tiers.load_balancers.invariants import INVARIANTS, Observations, neighbours_agree
+from bulkhead.operations.tiers.load_balancers.neighbours import NeighbourTable, parse
 
 V1 = EVERYWHERE[0].address  # on lb1
 
@@ -18,11 +18,11 @@ V1 = EVERYWHERE[0].address  # on lb1
 def observed() -> Observations:
     pair = Balancers()
     wires = {name: NeighbourTable(frozenset({mac}), {}) for name, mac in MACS.items()}
-    return Observations(EVERYWHERE, pair.look(), pair.tell(), wires, pair.command)
+    return Observations(EVERYWHERE, pair.inspect(), pair.hand_over_states(), wires, pair.command)
 
 
 def broken(observed: Observations) -> list[str]:
-    return [violation.words for judge in INVARIANTS.values() for violation in judge(observed)]
+    return [violation.message for judge in INVARIANTS.values() for violation in judge(observed)]
 
 
 def test_healthy_pair_has_no_violations(observed: Observations) -> None:
@@ -54,8 +54,8 @@ def test_stale_neighbour_entry_is_a_violation(observed: Observations) -> None:
 
 def test_load_balancers_that_differ(observed: Observations) -> None:
     drained = replace(observed.nodes["lb2"], haproxy=statistics([server("pool_web", "app1", drained=True)]))
-    states = {**observed.told, "lb2": replace(observed.told["lb2"], configuration={"haproxy.cfg": "b"})}
-    messages = broken(replace(observed, told=states, nodes={**observed.nodes, "lb2": drained}))
+    states = {**observed.states, "lb2": replace(observed.states["lb2"], configuration={"haproxy.cfg": "b"})}
+    messages = broken(replace(observed, states=states, nodes={**observed.nodes, "lb2": drained}))
     assert messages == [
         "lb1 and lb2 differ in haproxy.cfg",
         "lb1 and lb2 have different drained servers: pool_web/app1",
@@ -76,10 +76,10 @@ def test_no_load_balancers_at_all(observed: Observations) -> None:
 
 def test_certificates_and_rules(observed: Observations) -> None:
     states = {
-        **observed.told,
-        "lb2": replace(observed.told["lb2"], certificates={"a.pem": 0}, missing=("no rules",)),
+        **observed.states,
+        "lb2": replace(observed.states["lb2"], certificates={"a.pem": 0}, missing=("no rules",)),
     }
-    messages = broken(replace(observed, told=states))
+    messages = broken(replace(observed, states=states))
     assert messages == ["lb2: certificate a.pem has expired, or expires within 1 day", "lb2: no rules"]
 
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from cluster_fakes import inventory as make_inventory
 
-from bulkhead.operations.drills.load import Load, Sample, everything
+from bulkhead.operations.commands.drills.load import Load, Sample, everything
 from tests.scenario import wait_until
 
 KINDS = {"new", "kept", "stream", "write"}
@@ -94,7 +94,7 @@ def loaded(port: int, certificate: Path, **variables: Any) -> Load:
 
 def test_healthy_server_loses_nothing(port: int, certificate: Path) -> None:
     load = loaded(port, certificate)
-    assert load.lost == 0, load.told
+    assert load.lost == 0, load.summary
     assert set(load.asked) == KINDS
     assert load.requests == sum(load.releases.values())
 
@@ -122,14 +122,14 @@ def test_losses_are_counted_by_kind(
     Server.wrong, Server.how = wrong, how
     load = loaded(port, certificate)
     assert load.lost > 0
-    assert {loss.kind for loss in load.losses} == kinds, load.told
-    assert all(error in loss.said for loss in load.losses), load.told
-    assert f"lost {load.lost}" in load.told
+    assert {loss.kind for loss in load.losses} == kinds, load.summary
+    assert all(error in loss.said for loss in load.losses), load.summary
+    assert f"lost {load.lost}" in load.summary
 
 
 def test_summary_has_the_request_id_and_body_of_an_error(port: int, certificate: Path) -> None:
     Server.wrong = "POST"
-    summary = loaded(port, certificate).told
+    summary = loaded(port, certificate).summary
     assert "0199-abcd" in summary
     assert "no database" in summary
 

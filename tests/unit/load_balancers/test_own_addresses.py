@@ -9,13 +9,15 @@ from cluster_fakes import HOSTS, facts, gone, inventory
 
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.release import settings_check
-from bulkhead.operations.base import Operation
-from bulkhead.operations.drain import load_balancer
-from bulkhead.operations.failover import move, operation
-from bulkhead.operations.maintenance import load_balancers as maintenance
-from bulkhead.operations.tiers.base import Report
-from bulkhead.operations.tiers.own_addresses import OwnAddressService
-from bulkhead.status.facts import Node, parts_of
+from bulkhead.operations.commands import failover
+from bulkhead.operations.commands.drain import load_balancer
+from bulkhead.operations.commands.maintenance import load_balancers as maintenance
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.skeleton.service import Report
+from bulkhead.operations.tiers.load_balancers import move
+from bulkhead.operations.tiers.load_balancers.own_addresses import OwnAddressService
+from bulkhead.status.facts import parts_of
+from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.outside import Answer
 from bulkhead.status.view import view
 from tests.unit.config.test_application import TCP_POOL
@@ -110,11 +112,11 @@ class Balancers:
     """`connections` has the client ports that `ss` lists at each call. The last entry repeats."""
 
     def __init__(self, *connections):
-        self.nodes = {name: Node(name, alive=True) for name in ("lb1", "lb2")}
+        self.nodes = {name: HostFacts(name, alive=True) for name in ("lb1", "lb2")}
         self.connections = list(connections or [[]])
         self.commands = []
 
-    def look(self):
+    def inspect(self):
         return self.nodes
 
     def work(self, host, command, _seconds):
@@ -143,7 +145,7 @@ def test_drain_waits_only_for_older_connections(last, is_cut):
 
 def test_operators_drain_is_kept_and_counts_as_out():
     balancers = Balancers()
-    balancers.nodes["lb1"] = Node("lb1", alive=True, public_drained=True)
+    balancers.nodes["lb1"] = HostFacts("lb1", alive=True, public_drained=True)
     service, progress = OwnAddressService(without_vips(), balancers), report([])
     service.leave("lb1", progress)
     service.rejoin("lb1", progress)
@@ -168,7 +170,7 @@ def test_reload_neither_drains_nor_touches_keepalived(monkeypatch):
 
 def test_commands_of_the_other_layout_are_refused_before_any_connection():
     with pytest.raises(RefusedError):
-        operation.operate(Operation(without_vips(), "lb.failover"), None, move.home)
+        failover.operate(Operation(without_vips(), "lb.failover"), None, move.home)
     with pytest.raises(RefusedError):
         load_balancer.operate(Operation(inventory(), "lb.drain lb1", kind="lb.drain"), None, "lb1")
     with pytest.raises(SettingsError):

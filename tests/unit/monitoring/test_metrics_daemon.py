@@ -18,13 +18,15 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster import ledger, lock
+from bulkhead.node.application import probe as application_probe
+from bulkhead.node.databases import probe
 from bulkhead.node.etcd_gateway import EtcdError, decode, encode
 from bulkhead.node.metrics import application, backups, commands, hosts, operations, volumes
 from bulkhead.node.metrics.commands import Collector
 from bulkhead.node.metrics.gauges import Sample, gauge, render
 from bulkhead.node.metrics.queues import Backlog
 from bulkhead.node.probes import node
-from bulkhead.node.release.host import Node
+from bulkhead.node.release.host import ApplicationHost
 from tests.certificates import redated
 
 DAY = 86400
@@ -211,7 +213,7 @@ def test_age_of_the_oldest_message(observations: list[tuple[int, int, int]], age
 def test_only_the_primary_reports_repositories(monkeypatch: pytest.MonkeyPatch) -> None:
     repository = {"backups": [], "running": None, "error": "refused", "lost_since": None, "archived": None}
     files = {"state": {"leads": True, "repositories": {"b1": repository}}, "drill": {"failed": {"at": 5}}}
-    monkeypatch.setattr(node, "backups", lambda _: files)
+    monkeypatch.setattr(probe, "backups", lambda _: files)
     reported = values(backups.database({"enabled": True}))
     assert (reported["backup_failed b1"], reported["backup_last_timestamp_seconds b1"]) == (1, 0)
     files["state"]["leads"] = False
@@ -225,7 +227,7 @@ def test_only_the_primary_reports_repositories(monkeypatch: pytest.MonkeyPatch) 
 def test_volume_backups_follow_the_settings(monkeypatch: pytest.MonkeyPatch) -> None:
     store = {"last": 9, "error": "it is empty", "suspect": "it is empty"}
     state = {"a": {"stores": {"b1": store, "removed": store}}, "retired": {"stores": {"b1": store}}}
-    monkeypatch.setattr(node, "volume_backups", lambda _: state)
+    monkeypatch.setattr(application_probe, "volume_backups", lambda _: state)
     reported = values(backups.volumes({"volumes": ["a", "new"], "repositories": ["b1"]}))
     assert (reported["volume_files_lost a b1"], reported["volume_backup_failed a b1"]) == (1, 0)
     assert reported["volume_backup_last_timestamp_seconds new b1"] == 0
@@ -241,9 +243,11 @@ def worker_metrics(monkeypatch: pytest.MonkeyPatch, drained: dict[str, str] | No
     unused = dict.fromkeys(
         ("directory", "environment_file", "migrate", "migrate_deadline_seconds", "groups"), ""
     )
-    monkeypatch.setattr(Node, "drained", drained)
+    monkeypatch.setattr(ApplicationHost, "drained", drained)
     monkeypatch.setattr(
-        application, "host", SimpleNamespace(load=lambda: Node({"application": "shop", **unused}, [role]))
+        application,
+        "host",
+        SimpleNamespace(load=lambda: ApplicationHost({"application": "shop", **unused}, [role])),
     )
     stopped = {
         "queues": {"mail": {"running": {}}},
@@ -293,7 +297,8 @@ def pki(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     command += " -addext subjectAltName=DNS:shop.example -keyout node.key -out node.crt"
     subprocess.run(command.split(), cwd=tmp_path, capture_output=True, check=True)
     (tmp_path / "ca.crt").write_text((tmp_path / "node.crt").read_text())
-    monkeypatch.setattr(node, "PKI", f"{tmp_path}/")
+    for module in (node, application):
+        monkeypatch.setattr(module, "PKI", f"{tmp_path}/")
     return tmp_path
 
 

@@ -161,7 +161,7 @@ def test_many_hosts_at_once_do_not_flood_their_jump_host(start: Start, client: C
     host = client(config, jump.record + target.record)
     hosts = [replace(host, name=f"app{number}") for number in range(PARALLEL_HOSTS)]
     with Connections() as connections:
-        results = connections.each(hosts, lambda one: connections.run(one, "true", sudo=False).code)
+        results = connections.map_hosts(hosts, lambda one: connections.run(one, "true", sudo=False).code)
     assert results == {host.name: 0 for host in hosts}
 
 

@@ -6,7 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rollout_fakes import NEW, OLD, TARGET, balancers, node
 
-from bulkhead.operations.deploy.plan import DEPLOY, ROLLBACK, ServerPool, make_plan, sizes
+from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, make_plan, sizes
+from bulkhead.operations.tiers.app_servers.pools import ServerPool
 
 PERCENTAGES = st.integers(1, 100).map("{}%".format)
 SPECS = st.lists(st.integers(1, 20).map(str) | PERCENTAGES, min_size=1, max_size=4).map(",".join)

@@ -8,8 +8,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from bulkhead.errors import SettingsError
-from bulkhead.operations.restore.moment import Moment, parse
-from bulkhead.operations.restore.source import LATEST, Backup, Restored, source_of
+from bulkhead.operations.skeleton.moment import Moment, parse
+from bulkhead.operations.tiers.databases.restore.source import LATEST, Backup, Restored, source_of
 
 NOW = datetime(2026, 12, 22, 23, 30, tzinfo=UTC)
 INSTANTS = st.datetimes(datetime(2000, 1, 1), datetime(2100, 1, 1), timezones=st.just(UTC))

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 from cluster_fakes import facts, inventory
 
+from bulkhead.node.load_balancers import probe as load_balancers_probe
 from bulkhead.node.metrics import hosts
 from bulkhead.node.metrics.gauges import render
-from bulkhead.node.probes import node as probe
 from bulkhead.status.facts import parts_of
-from bulkhead.status.view import OUTAGE, SOMETHING_WRONG, view
+from bulkhead.status.view import DEGRADED, OUTAGE, view
 
 DAY = 86400
 
@@ -36,9 +36,9 @@ def state(days_left: float | None, failing_days: float = 0) -> dict[str, Any]:
     [
         (29, 0, None, 0),
         (60, 0.9, "acme_renewal_delayed", 0),
-        (60, 1.1, "acme_renewal_failing", SOMETHING_WRONG),
-        (22, 0, "acme_renewal_failing", SOMETHING_WRONG),
-        (None, 0.1, "acme_certificate_missing", SOMETHING_WRONG),
+        (60, 1.1, "acme_renewal_failing", DEGRADED),
+        (22, 0, "acme_renewal_failing", DEGRADED),
+        (None, 0.1, "acme_certificate_missing", DEGRADED),
         (-1, 31, "acme_certificate_expired", OUTAGE),
     ],
 )
@@ -80,8 +80,10 @@ def test_only_load_balancers_with_acme_are_probed() -> None:
 def test_stopped_timer_is_a_failure_in_status_and_metrics(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(probe, "ACME", tmp_path / "acme.json")
-    assert probe.acme({}) == {}
-    probe.ACME.write_text(json.dumps({"written_at": 1000, "names": {"shop.example": state(80)}}))
-    assert probe.acme({})["shop.example"]["cause"] == "timer"
+    monkeypatch.setattr(load_balancers_probe, "ACME", tmp_path / "acme.json")
+    assert load_balancers_probe.acme({}) == {}
+    load_balancers_probe.ACME.write_text(
+        json.dumps({"written_at": 1000, "names": {"shop.example": state(80)}})
+    )
+    assert load_balancers_probe.acme({})["shop.example"]["cause"] == "timer"
     assert 'bulkhead_acme_failure_timestamp_seconds{name="shop.example"} 1000' in render(hosts.acme({}))

@@ -13,7 +13,7 @@ from cryptography import x509
 from bulkhead.config import secrets
 from bulkhead.node.probes import node as probe
 from bulkhead.status import certificates
-from bulkhead.status.view import OUTAGE, SOMETHING_WRONG, View, view
+from bulkhead.status.view import DEGRADED, OUTAGE, View, view
 from tests.certificates import redated
 
 KEY = secrets.authority_key()
@@ -52,7 +52,7 @@ def test_one_warning_for_all_hosts(
     report = see({"node.crt": pem(due, lifetime)}, **variables)
     (finding,) = report.findings
     assert finding.code == "certificate_expiring"
-    assert report.exit_code == SOMETHING_WRONG
+    assert report.exit_code == DEGRADED
     assert finding.hint.endswith("bulkhead converge")
     assert ("pki_certificate" in finding.hint) == ("pki_certificate" in variables)
 

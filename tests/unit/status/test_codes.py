@@ -14,8 +14,9 @@ from finding_checks import codes
 from bulkhead.config.tiers import TIERS
 from bulkhead.status import queue_screen
 from bulkhead.status.codes import Code
-from bulkhead.status.facts import LOGINS, Release
+from bulkhead.status.host_facts import Release
 from bulkhead.status.judge import Finding, Judge
+from bulkhead.status.tiers.app_servers.tier import LOGINS
 from bulkhead.status.view import view
 
 ROOT = Path(__file__).parents[3]

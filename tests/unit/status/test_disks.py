@@ -13,7 +13,7 @@ from bulkhead.cluster import disks
 from bulkhead.config.inventory import Inventory
 from bulkhead.node.probes import node
 from bulkhead.status.facts import parse_node
-from bulkhead.status.view import ALL_WELL, OUTAGE, SOMETHING_WRONG, View, view
+from bulkhead.status.view import DEGRADED, HEALTHY, OUTAGE, View, view
 
 GB = 10**9
 
@@ -61,7 +61,7 @@ def test_time_until_full(earlier: list[list[int]], full_in_seconds: int | None) 
 
 @pytest.fixture
 def samples(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setattr(node, "LOOKS", tmp_path / "samples")
+    monkeypatch.setattr(node, "SAMPLES", tmp_path / "samples")
     return tmp_path / "samples"
 
 
@@ -132,9 +132,9 @@ def test_no_forecast_without_a_rate() -> None:
 @pytest.mark.parametrize(
     ("disk", "code"),
     [
-        (raw(used=85, free=15), ALL_WELL),
-        (raw(used=86, free=14), SOMETHING_WRONG),
-        (raw(used=10, free=90, files=86), SOMETHING_WRONG),
+        (raw(used=85, free=15), HEALTHY),
+        (raw(used=86, free=14), DEGRADED),
+        (raw(used=10, free=90, files=86), DEGRADED),
         (raw(used=100, free=0), OUTAGE),  # on the primary: nothing can be written
     ],
 )
@@ -151,6 +151,6 @@ def test_low_inodes_have_their_own_finding() -> None:
 
 def test_lab_hosts_have_a_higher_threshold() -> None:
     lab = inventory(lab_name="lab", lab_state="/x/.lab")
-    assert see(raw(path="/"), environment=lab).exit_code == ALL_WELL
-    assert see(raw(path="/", used=99, free=1), environment=lab).exit_code == SOMETHING_WRONG
-    assert see(raw(), environment=lab).exit_code == SOMETHING_WRONG
+    assert see(raw(path="/"), environment=lab).exit_code == HEALTHY
+    assert see(raw(path="/", used=99, free=1), environment=lab).exit_code == DEGRADED
+    assert see(raw(), environment=lab).exit_code == DEGRADED

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 from cluster_fakes import HOSTS, facts, inventory
 
-from bulkhead.status.database import database
-from bulkhead.status.facts import Etcd
+from bulkhead.status.host_facts import Etcd
 from bulkhead.status.judge import Judge
+from bulkhead.status.tiers.databases.members import database
 
 
 @pytest.mark.parametrize(

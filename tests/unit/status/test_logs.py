@@ -11,9 +11,9 @@ from cluster_fakes import tiers
 from bulkhead.cli import logs as command
 from bulkhead.errors import SettingsError
 from bulkhead.node.probes import journal
-from bulkhead.operations.logs import run
-from bulkhead.operations.logs.output import Printer
-from bulkhead.operations.logs.query import Options, hosts_of, query_of
+from bulkhead.operations.commands.logs import run
+from bulkhead.operations.commands.logs.output import Printer
+from bulkhead.operations.commands.logs.query import Options, hosts_of, query_of
 
 NOW = datetime(2026, 11, 22, 12, 0).astimezone().timestamp()
 TRACEBACK = 'Traceback (most recent call last):\n  File "a.py", line 1, in f\n    g()\nValueError: no'

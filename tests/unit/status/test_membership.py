@@ -11,26 +11,27 @@ from bulkhead.cluster import history, patroni, rabbitmq, valkey
 from bulkhead.config import tiers
 from bulkhead.config.fence import FencedHost
 from bulkhead.status import queue_screen
-from bulkhead.status.facts import NOT_INSTALLED, Etcd, EtcdMember, Facts, Node, Operations, parse_node
+from bulkhead.status.facts import parse_node
+from bulkhead.status.host_facts import NOT_INSTALLED, Etcd, EtcdMember, Facts, HostFacts, Operations
 from bulkhead.status.view import View, view
 
 DATABASES, BROKERS = HOSTS["databases"], TIERS["brokers"]
 
 
-def status(groups: Mapping[str, list[str]], *nodes: Node) -> View:
+def status(groups: Mapping[str, list[str]], *nodes: HostFacts) -> View:
     """The status of an inventory with only these groups."""
     return view(inventory(groups, virtual_addresses=[]), Facts(1, {node.host: node for node in nodes}, {}))
 
 
 def databases(
     etcd: Sequence[str | EtcdMember], registered: list[str] = DATABASES, hosts: Sequence[str] = DATABASES
-) -> list[Node]:
+) -> list[HostFacts]:
     members = tuple(EtcdMember(1, entry, "") if isinstance(entry, str) else entry for entry in etcd)
     return [
         replace(
             facts().nodes[name],
             etcd=Etcd(True, name == "db1", "", members),
-            patroni=patroni.Node(
+            patroni=patroni.PatroniState(
                 "primary" if name == "db1" else "replica", "running", cluster_of(registered)
             ),
         )
@@ -38,16 +39,18 @@ def databases(
     ]
 
 
-def broker(name: str, members: Sequence[str], replicas: Sequence[str] = (), down: Sequence[str] = ()) -> Node:
+def broker(
+    name: str, members: Sequence[str], replicas: Sequence[str] = (), down: Sequence[str] = ()
+) -> HostFacts:
     replicas = tuple(replicas or members)
     mail = queue("mail", members=replicas, online=tuple(host for host in replicas if host not in down))
-    states = tuple(rabbitmq.Member(member, member not in down) for member in members)
-    return Node(name, failed_units=(), broker=rabbitmq.BrokerCluster(name, states, (mail,)))
+    states = tuple(rabbitmq.BrokerMember(member, member not in down) for member in members)
+    return HostFacts(name, failed_units=(), broker=rabbitmq.BrokerCluster(name, states, (mail,)))
 
 
-def empty(name: str, *groups: str) -> Node:
+def empty(name: str, *groups: str) -> HostFacts:
     units = [unit for group in groups for unit in tiers.TIERS[group].units]
-    return Node(name, failed_units=(), services=dict.fromkeys(units, NOT_INSTALLED))
+    return HostFacts(name, failed_units=(), services=dict.fromkeys(units, NOT_INSTALLED))
 
 
 def test_etcd_member_list_is_parsed() -> None:
@@ -77,11 +80,13 @@ def test_unstarted_etcd_member_is_matched_by_address(address: str, is_extra: boo
     "db3",
     [
         empty("db3", "databases"),
-        Node("db3", failed_units=("etcd.service",), services={"etcd.service": "failed"}),
-        Node("db3", failed_units=(), services={"etcd.service": "activating", "patroni.service": "active"}),
+        HostFacts("db3", failed_units=("etcd.service",), services={"etcd.service": "failed"}),
+        HostFacts(
+            "db3", failed_units=(), services={"etcd.service": "activating", "patroni.service": "active"}
+        ),
     ],
 )
-def test_database_host_outside_etcd_has_one_finding(db3: Node) -> None:
+def test_database_host_outside_etcd_has_one_finding(db3: HostFacts) -> None:
     two = DATABASES[:2]
     report = status({"databases": DATABASES}, *databases(two, two, two), db3)
     assert codes(report) == [("host_not_member", "db3")]
@@ -94,10 +99,10 @@ def test_database_host_outside_etcd_has_one_finding(db3: Node) -> None:
     [
         (gone("db3"), "host_unreachable"),
         (replace(gone("db3"), fenced=FencedHost("db3", "192.0.2.13", "")), "postgres_fenced_unreachable"),
-        (Node("db3", late=dict.fromkeys(("units", "etcd", "patroni"), 2.5)), "host_timeout"),
+        (HostFacts("db3", late=dict.fromkeys(("units", "etcd", "patroni"), 2.5)), "host_timeout"),
     ],
 )
-def test_absent_host_is_reported_only_as_absent(members: list[str], db3: Node, code: str) -> None:
+def test_absent_host_is_reported_only_as_absent(members: list[str], db3: HostFacts, code: str) -> None:
     two = DATABASES[:2]
     assert codes(status({"databases": DATABASES}, *databases(members, two, two), db3)) == [(code, "db3")]
 
@@ -116,7 +121,9 @@ def test_unlisted_primary_does_not_break_the_hints() -> None:
     cluster = replace(
         cluster, members=tuple(replace(member, pending_restart=True) for member in cluster.members[::-1])
     )
-    standby = patroni.Node("replica", "running", cluster, patroni.Watch(quorum=patroni.Quorum("db1", (), 0)))
+    standby = patroni.PatroniState(
+        "replica", "running", cluster, patroni.Watch(quorum=patroni.Quorum("db1", (), 0))
+    )
     nodes = [replace(node, patroni=standby) for node in databases(DATABASES, hosts=["db2", "db3"])]
     report = status({"databases": ["db2", "db3"]}, *nodes)
     assert "db1" in finding(report, "postgres_no_primary_unsynced", "example").hint
@@ -157,8 +164,10 @@ def test_dead_broker_without_a_replica_is_only_unreachable() -> None:
     assert codes(status({"brokers": BROKERS}, *nodes, gone("mq3"))) == [("host_unreachable", "mq3")]
 
 
-def cache_primary(*replicas: str) -> Node:
-    return Node("cache1", failed_units=(), cache=valkey.Member(True, "", True, 1, 2, "192.0.2.11", replicas))
+def cache_primary(*replicas: str) -> HostFacts:
+    return HostFacts(
+        "cache1", failed_units=(), cache=valkey.CacheMember(True, "", True, 1, 2, "192.0.2.11", replicas)
+    )
 
 
 def test_valkey_replica_outside_the_inventory() -> None:
@@ -168,7 +177,7 @@ def test_valkey_replica_outside_the_inventory() -> None:
 
 def test_member_that_is_left_in_another_group_is_named() -> None:
     groups = {"caches": ["cache1"], "filers": ["nfs1"]}
-    report = status(groups, cache_primary("192.0.2.12"), Node("nfs1", failed_units=()))
+    report = status(groups, cache_primary("192.0.2.12"), HostFacts("nfs1", failed_units=()))
     assert finding(report, "member_not_in_inventory", "nfs1").hint.startswith("bulkhead host.remove nfs1   #")
 
 
@@ -176,10 +185,13 @@ def test_member_that_is_left_in_another_group_is_named() -> None:
     ("cache2", "code"),
     [
         (empty("cache2", "caches"), "host_not_member"),
-        (Node("cache2", failed_units=(), services={"valkey-server.service": "inactive"}), "service_stopped"),
+        (
+            HostFacts("cache2", failed_units=(), services={"valkey-server.service": "inactive"}),
+            "service_stopped",
+        ),
     ],
 )
-def test_cache_host_is_a_member_once_valkey_is_installed(cache2: Node, code: str) -> None:
+def test_cache_host_is_a_member_once_valkey_is_installed(cache2: HostFacts, code: str) -> None:
     assert codes(status({"caches": ["cache1", "cache2"]}, cache_primary(), cache2)) == [(code, "cache2")]
 
 

@@ -9,7 +9,7 @@ from finding_checks import codes, finding
 
 from bulkhead.cluster import silences
 from bulkhead.cluster.monitor_state import Alertmanager, Prometheus
-from bulkhead.status.facts import Node
+from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.view import View, view
 
 GROUPS = {**HOSTS, "monitors": ["monitor1", "monitor2"]}
@@ -27,12 +27,14 @@ ALERTMANAGER = Alertmanager(600, 2, frozenset({"_discard", *RECEIVERS}), True, (
 UNITS = {"prometheus.service": "active", "prometheus-alertmanager.service": "active"}
 
 
-def monitor(name: str = "monitor1", **changes: Any) -> Node:
-    healthy = Node(name, failed_units=(), services=UNITS, prometheus=PROMETHEUS, alertmanager=ALERTMANAGER)
+def monitor(name: str = "monitor1", **changes: Any) -> HostFacts:
+    healthy = HostFacts(
+        name, failed_units=(), services=UNITS, prometheus=PROMETHEUS, alertmanager=ALERTMANAGER
+    )
     return replace(healthy, **changes)
 
 
-def status(receivers: Any = RECEIVERS, **nodes: Node) -> View:
+def status(receivers: Any = RECEIVERS, **nodes: HostFacts) -> View:
     nodes = {"monitor1": monitor(), "monitor2": monitor("monitor2"), **nodes}
     return view(inventory(GROUPS, monitor_receivers=receivers), facts(GROUPS, **nodes))
 

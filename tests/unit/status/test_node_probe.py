@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from bulkhead.node.probes import node
+from bulkhead.node.brokers import probe
 
 REASON = "There are quorum queues that would lose their quorum if the target node is shut down"
 
@@ -66,7 +66,7 @@ def api(monkeypatch: pytest.MonkeyPatch) -> Iterator[type[Api]]:
 
 
 def critical() -> list[str]:
-    return node.critical(
+    return probe.critical(
         {
             "node_address": "127.0.0.1",
             "virtual_host": "forge",
@@ -133,7 +133,7 @@ def test_history_is_requested_for_one_page_of_queues_at_most(
         size = int(query["page_size"])
         return {"items": matching[:size], "page_count": -(-len(matching) // size)}
 
-    monkeypatch.setattr(node, "manage", manage)
-    queues = node.queues({"virtual_host": "forge", "history": (600, 10), "queues": ["q.7", "missing"]})
+    monkeypatch.setattr(probe, "manage", manage)
+    queues = probe.queues({"virtual_host": "forge", "history": (600, 10), "queues": ["q.7", "missing"]})
     assert [queue["name"] for queue in queues] == names
     assert (len(paths), sum("counted" not in queue for queue in queues)) == (requests, with_history)

@@ -9,8 +9,9 @@ from cluster_fakes import facts, inventory
 
 from bulkhead.node import updates
 from bulkhead.node.probes import node
-from bulkhead.status.facts import Updates, parse_node
-from bulkhead.status.view import ALL_WELL, View, view
+from bulkhead.status.facts import parse_node
+from bulkhead.status.host_facts import Updates
+from bulkhead.status.view import HEALTHY, View, view
 from tests.unit.status.test_status import shown
 
 CURRENT = Updates(lists_age_seconds=3600, packages=[], security=[])
@@ -35,7 +36,7 @@ def status(**reports: Updates | None) -> View:
 def test_notice_leaves_the_cluster_healthy(changes: dict[str, Any], code: str, hint: str) -> None:
     report = status(db2=replace(CURRENT, **changes))
     data = json.loads(json.dumps(report.data()))
-    assert (data["exit_code"], data["findings"]) == (ALL_WELL, [])
+    assert (data["exit_code"], data["findings"]) == (HEALTHY, [])
     (notice,) = data["notices"]
     assert (notice["code"], notice["severity"], notice["subject"]) == (code, "notice", "db2")
     assert notice["hint"].endswith(hint)

@@ -29,12 +29,12 @@ from bulkhead.cluster.busy import Busy
 from bulkhead.cluster.connections import ssh_command
 from bulkhead.config.inventory import Inventory
 from bulkhead.status import facts as gathering
-from bulkhead.status.facts import Etcd, Facts, Node, Release
+from bulkhead.status.host_facts import Etcd, Facts, HostFacts, Release
 from bulkhead.status.judge import Finding
 from bulkhead.status.outside import Answer
 from bulkhead.status.render import render
 from bulkhead.status.units import byte_count
-from bulkhead.status.view import ALL_WELL, OUTAGE, SOMETHING_WRONG, View, view
+from bulkhead.status.view import DEGRADED, HEALTHY, OUTAGE, View, view
 
 
 def see(gathered: Facts, environment: Inventory | None = None) -> View:
@@ -60,7 +60,7 @@ def with_servers(change: Callable[[Any], Any], on: str = "lb1") -> Facts:
 def test_healthy_cluster() -> None:
     report = see(facts())
     assert report.findings == ()
-    assert report.exit_code == ALL_WELL
+    assert report.exit_code == HEALTHY
     text = shown(report)
     assert "HEALTHY" in text
     assert "8 of 8 hosts reachable" in text
@@ -104,7 +104,7 @@ def test_failed_over_vip() -> None:
     problem = finding(report, "vip_failed_over", "public2")
     assert not problem.outage
     assert problem.hint == "bulkhead lb.failback"
-    assert report.exit_code == SOMETHING_WRONG
+    assert report.exit_code == DEGRADED
 
 
 def test_dead_load_balancer_is_one_finding() -> None:
@@ -112,7 +112,7 @@ def test_dead_load_balancer_is_one_finding() -> None:
     everything = frozenset(entry["address"] for entry in ADDRESSES)
     report = see(facts(lb2=gone("lb2"), lb1=replace(healthy.nodes["lb1"], addresses=everything)))
     assert codes(report) == [("host_unreachable", "lb2")]
-    assert report.exit_code == SOMETHING_WRONG
+    assert report.exit_code == DEGRADED
     assert "preferred: lb2" in shown(report)
 
 
@@ -267,7 +267,8 @@ def test_servers_of_a_dead_host_are_not_reported_separately() -> None:
 def test_no_primary() -> None:
     nodes = {
         name: replace(
-            facts().nodes[name], patroni=patroni.Node("replica", "running", cluster_of(["db1", "db2"], None))
+            facts().nodes[name],
+            patroni=patroni.PatroniState("replica", "running", cluster_of(["db1", "db2"], None)),
         )
         for name in HOSTS["databases"]
     }
@@ -279,7 +280,7 @@ def test_no_primary() -> None:
 def without_primary(standbys: tuple[str, ...], votes: int, running: list[str]) -> View:
     """The primary db1 is down; PostgreSQL runs on these of the others, and etcd on both."""
     watch = patroni.Watch(quorum=patroni.Quorum("db1", standbys, votes))
-    standby_view = patroni.Node("replica", "running", cluster_of(running, None), watch)
+    standby_view = patroni.PatroniState("replica", "running", cluster_of(running, None), watch)
     nodes = {name: replace(facts().nodes[name], patroni=standby_view) for name in ("db2", "db3")}
     return see(facts(db1=gone("db1"), **nodes))
 
@@ -306,7 +307,7 @@ def test_missing_voter_is_named() -> None:
 
 
 def test_stale_primary_is_ignored_without_etcd() -> None:
-    old = patroni.Node("replica", "running", cluster_of(HOSTS["databases"], "db2"))
+    old = patroni.PatroniState("replica", "running", cluster_of(HOSTS["databases"], "db2"))
     report = see(
         facts(db1=replace(facts().nodes["db1"], patroni=old, etcd=None), db2=gone("db2"), db3=gone("db3"))
     )
@@ -321,10 +322,10 @@ def standby(state: str, **watch: Any) -> View:
         replace(member, state=state) if member.name == "db2" else member for member in cluster.members
     )
     cluster = replace(cluster, members=members)
-    leader = patroni.Node(
+    leader = patroni.PatroniState(
         "primary", "running", cluster, patroni.Watch(clones={"db2": (3 * 10**9, 12 * 10**9)})
     )
-    own = patroni.Node("replica", "running", cluster, patroni.Watch(**watch))
+    own = patroni.PatroniState("replica", "running", cluster, patroni.Watch(**watch))
     nodes = {"db1": leader, "db2": own}
     return see(facts(**{name: replace(facts().nodes[name], patroni=node) for name, node in nodes.items()}))
 
@@ -385,7 +386,10 @@ def test_unreachable_databases_have_an_unknown_state() -> None:
 
 def test_postgres_split_brain() -> None:
     report = see(
-        changed("db2", patroni=patroni.Node("primary", "running", cluster_of(["db1", "db2", "db3"], "db2")))
+        changed(
+            "db2",
+            patroni=patroni.PatroniState("primary", "running", cluster_of(["db1", "db2", "db3"], "db2")),
+        )
     )
     assert finding(report, "postgres_split_brain", "db1,db2").outage
 
@@ -399,14 +403,14 @@ def test_primary_unreachable_only_from_the_controller() -> None:
 def test_lost_standby_is_one_finding() -> None:
     report = see(facts(db3=gone("db3")))
     assert len(report.findings) == 1
-    assert report.exit_code == SOMETHING_WRONG
+    assert report.exit_code == DEGRADED
 
 
 def test_replication_lag() -> None:
     cluster = cluster_of(["db1", "db2", "db3"])
     late = replace(cluster.members[2], lag_bytes=200_000_000)
     cluster = replace(cluster, members=(*cluster.members[:2], late))
-    report = see(changed("db1", patroni=patroni.Node("primary", "running", cluster)))
+    report = see(changed("db1", patroni=patroni.PatroniState("primary", "running", cluster)))
     assert finding(report, "replication_lag", "db3", "200 MB")
 
 
@@ -415,13 +419,15 @@ def test_no_synchronous_standby() -> None:
     alone = tuple(
         replace(member, role="replica") if not member.leads else member for member in cluster.members
     )
-    report = see(changed("db1", patroni=patroni.Node("primary", "running", replace(cluster, members=alone))))
+    report = see(
+        changed("db1", patroni=patroni.PatroniState("primary", "running", replace(cluster, members=alone)))
+    )
     assert finding(report, "postgres_no_sync_standby", "example")
 
 
 def test_paused_patroni() -> None:
     cluster = replace(cluster_of(["db1", "db2", "db3"]), paused=True)
-    report = see(changed("db1", patroni=patroni.Node("primary", "running", cluster)))
+    report = see(changed("db1", patroni=patroni.PatroniState("primary", "running", cluster)))
     assert "resume" in finding(report, "patroni_paused", "example").hint
     assert "PAUSED" in shown(report)
 
@@ -498,7 +504,7 @@ def test_a_busy_pool_is_one_finding_with_its_slowest_paths() -> None:
     )
     slowest = "/search/ (2.0 s, 102 times), /reports/ (12.0 s, 10 times)"
     assert finding(report, "pool_saturated", "web", "4 min", "7 requests", slowest)
-    assert report.exit_code == SOMETHING_WRONG
+    assert report.exit_code == DEGRADED
     assert report.data()["busy"]["web"]["waiting"] == 7
 
 
@@ -605,14 +611,14 @@ def test_brokers_that_time_out_are_not_reported_as_down() -> None:
 
 
 def test_ssh_timeout_is_a_host_timeout() -> None:
-    silent = Node(host="app1", unreachable="no response within 3.5 s.", late={"host": 3.5})
+    silent = HostFacts(host="app1", unreachable="no response within 3.5 s.", late={"host": 3.5})
     assert codes(see(facts(app1=silent))) == [("host_timeout", "app1")]
 
 
 def test_nothing_is_down_when_all_hosts_time_out() -> None:
     """This machine is busy, so the missing responses say nothing about the cluster."""
     names = [name for members in TIERS.values() for name in members]
-    nodes = {name: Node(host=name, unreachable="late", late={"host": 10.0}) for name in names}
+    nodes = {name: HostFacts(host=name, unreachable="late", late={"host": 10.0}) for name in names}
     report = view(tiers(), facts(TIERS, **nodes))
     assert codes(report) == [("host_timeout", ",".join(names))]
     assert "SOME CHECKS TIMED OUT" in shown(report)
@@ -620,7 +626,7 @@ def test_nothing_is_down_when_all_hosts_time_out() -> None:
 
 @pytest.mark.parametrize("part", ["host", "patroni"])
 def test_primary_that_times_out_is_unknown(part: str) -> None:
-    late = Node(host="db1", unreachable="late", late={"host": 3.5})
+    late = HostFacts(host="db1", unreachable="late", late={"host": 3.5})
     if part == "patroni":
         late = replace(facts().nodes["db1"], patroni=None, late={"patroni": 2.5})
     report = see(facts(db1=late))
@@ -635,7 +641,7 @@ def test_etcd_timeouts_are_not_a_loss_of_quorum() -> None:
 
 
 def test_vips_of_a_slow_load_balancer_have_an_unknown_owner() -> None:
-    report = see(facts(lb1=Node(host="lb1", unreachable="late", late={"host": 3.5})))
+    report = see(facts(lb1=HostFacts(host="lb1", unreachable="late", late={"host": 3.5})))
     assert codes(report) == [("host_timeout", "lb1")]
     assert "NO OWNER" not in shown(report)
 
@@ -671,7 +677,7 @@ def test_every_host_down() -> None:
 
 def test_every_part_unknown() -> None:
     nodes = {
-        name: Node(
+        name: HostFacts(
             host=name,
             unknown=dict.fromkeys(gathering.parts_of(inventory(), host)[0], "no response within 2.5 s"),
         )
@@ -747,7 +753,7 @@ def test_database_only_cluster_shows_only_its_section() -> None:
         inventory(alone, virtual_addresses=[]),
     )
     text = shown(report)
-    assert report.exit_code == ALL_WELL
+    assert report.exit_code == HEALTHY
     assert "DATABASE" in text
     assert not [title for title in ("ADDRESSES", "POOLS", "RELEASES") if title in text]
 

@@ -9,9 +9,12 @@ import pytest
 from cluster_fakes import TIERS, facts, tiers
 
 from bulkhead import __version__
+from bulkhead.node import probing
+from bulkhead.node.application import probe as application_probe
 from bulkhead.node.probes import node as probe
-from bulkhead.status.facts import Facts, Release, parse_node
-from bulkhead.status.view import SOMETHING_WRONG, view
+from bulkhead.status.facts import parse_node
+from bulkhead.status.host_facts import Facts, Release
+from bulkhead.status.view import DEGRADED, view
 
 RELEASED = "86baed9"
 
@@ -39,10 +42,10 @@ def test_release_program_of_0_1_0_lists_its_releases(tmp_path: Path, monkeypatch
     (tmp_path / "release.d").mkdir()
     (tmp_path / "releases").mkdir()
     (tmp_path / "current").symlink_to("releases/0123456789ab")
-    monkeypatch.setattr(probe, "RELEASE_PROGRAM", str(tmp_path / "release"))
-    monkeypatch.setattr(probe, "LIMIT_SECONDS", 60)
+    monkeypatch.setattr(application_probe, "RELEASE_PROGRAM", str(tmp_path / "release"))
+    monkeypatch.setattr(probing, "LIMIT_SECONDS", 60)
 
-    node = parse_node("app1", {"parts": {"release": probe.release({})}, "errors": {}})
+    node = parse_node("app1", {"parts": {"release": application_probe.release({})}, "errors": {}})
     assert node.release == Release(current="0123456789ab", previous=None, running={})
 
 
@@ -53,7 +56,7 @@ def test_cluster_of_0_1_0_has_one_finding(key: str, hint: str) -> None:
     environment = tiers(postgres_backup_key=key, volumes=[{"id": "volume1", "state": "active"}])
     report = view(environment, cluster("0.1.0", "not installed"))
     assert [finding.hint for finding in report.findings] == [hint]
-    assert report.exit_code == SOMETHING_WRONG
+    assert report.exit_code == DEGRADED
     assert report.outdated == tuple(environment.everyone)
 
 

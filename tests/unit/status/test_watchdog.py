@@ -7,19 +7,19 @@ from pathlib import Path
 import pytest
 from cluster_fakes import facts
 
-from bulkhead.node.probes import node
-from bulkhead.status.view import ALL_WELL
+from bulkhead.node.databases import probe
+from bulkhead.status.view import HEALTHY
 from tests.unit.status.test_status import changed, see, shown
 
 
 def test_watchdog_is_armed_while_patroni_has_it_open(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     device = tmp_path / "watchdog"
-    monkeypatch.setattr(node, "WATCHDOG", device)
-    monkeypatch.setattr(node, "output", lambda *_: f"{os.getpid()}\n")
-    assert node.is_watchdog_armed() is False
+    monkeypatch.setattr(probe, "WATCHDOG", device)
+    monkeypatch.setattr(probe, "output", lambda *_: f"{os.getpid()}\n")
+    assert probe.is_watchdog_armed() is False
     with device.open("w"):
-        assert node.is_watchdog_armed() is True
-    assert node.is_watchdog_armed() is False
+        assert probe.is_watchdog_armed() is True
+    assert probe.is_watchdog_armed() is False
 
 
 @pytest.mark.parametrize(("armed", "state"), [(True, "armed"), (False, "not armed")])
@@ -27,5 +27,5 @@ def test_watchdog_of_the_primary_is_shown(armed: bool, state: str) -> None:
     primary = facts().nodes["db1"].patroni
     assert primary is not None
     report = see(changed("db1", patroni=replace(primary, watchdog_armed=armed)))
-    assert (report.exit_code, report.data()["database"]["watchdog_armed"]) == (ALL_WELL, armed)
+    assert (report.exit_code, report.data()["database"]["watchdog_armed"]) == (HEALTHY, armed)
     assert f"db1: {state}" in shown(report)

@@ -76,7 +76,7 @@ class Node:
         text = (
             "import sys\n"
             f"sys.path.insert(0, {str(ROOT)!r})\n"
-            "from bulkhead.node import repository_ssh as module\n"
+            "from bulkhead.node.application import repository_ssh as module\n"
             f"module.SETTINGS_FILE = {str(self.settings_file)!r}\n"
             "module.WAIT_SECONDS = 1\n"
             "sys.exit(module.main(sys.argv[1:]))\n"

@@ -13,11 +13,16 @@ from finding_checks import finding
 from bulkhead.cluster import volume_backups
 from bulkhead.config.volume_backups import backed_up_on, hosts_of, logins, stores
 from bulkhead.errors import FailedError, RefusedError, SettingsError
-from bulkhead.operations.base import Operation
-from bulkhead.operations.volume_backups import recover, restore, work
-from bulkhead.operations.volume_backups.hosts import Found, Order, Snapshot, found_of
-from bulkhead.operations.volume_backups.restore import RestoreRequest
-from bulkhead.status.view import ALL_WELL
+from bulkhead.operations.commands.volume_backups import recover, restore, work
+from bulkhead.operations.commands.volume_backups.hosts import (
+    Order,
+    Snapshot,
+    VolumeSnapshots,
+    parse_snapshots,
+)
+from bulkhead.operations.commands.volume_backups.restore import RestoreRequest
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.status.view import HEALTHY
 from tests.unit.status.test_status import see, shown
 
 VOLUMES = [
@@ -96,10 +101,10 @@ def status(states: Mapping[str, Any] | None) -> Any:
 def test_good_backups() -> None:
     drill = {"at": time.time() - 7200, "seconds": 60, "bytes": 1, "repositories": 9, "error": ""}
     report = status({"volume3": volume(drill)})
-    assert report.exit_code == ALL_WELL
+    assert report.exit_code == HEALTHY
     assert "volume3  60 min ago   builder1    4.0 GB  2 h ago" in shown(report, 120)
     assert report.data()["volume_backups"][0]["bytes"] == 4 * 10**9
-    assert status({}).exit_code == ALL_WELL, "the first backup starts automatically"
+    assert status({}).exit_code == HEALTHY, "the first backup starts automatically"
 
 
 @pytest.mark.parametrize(
@@ -145,7 +150,7 @@ class Hosts:
     def __init__(self, **changes: Any) -> None:
         self.hosts: Mapping[str, str] = {"volume3": "app1"}
         snapshots = (Snapshot("first", 1000.0, 10), Snapshot("second", 2000.0, 20))
-        found = Found("/srv/volumes/volume3", True, False, 10**9, {"builder1": snapshots}, {})
+        found = VolumeSnapshots("/srv/volumes/volume3", True, False, 10**9, {"builder1": snapshots}, {})
         self.found = replace(found, **changes)
         self.orders: list[Order] = []
         self.started: list[str] = []
@@ -155,7 +160,7 @@ class Hosts:
         }  # fmt: skip
         self.error = ""
 
-    def look(self, volume: str) -> Found:
+    def inspect(self, volume: str) -> VolumeSnapshots:
         assert volume in self.hosts
         return self.found
 
@@ -275,7 +280,7 @@ def test_backup_and_drill_are_followed_until_they_finish(
         follow(hosts)
 
 
-def reported(**stores: list[tuple[str, float, int]]) -> Found:
+def reported(**stores: list[tuple[str, float, int]]) -> VolumeSnapshots:
     """A rebuilt volume as a host of an older version reports it. A snapshot is (id, time, files)."""
     snapshots = {
         name: [
@@ -285,7 +290,9 @@ def reported(**stores: list[tuple[str, float, int]]) -> Found:
         for name, rows in stores.items()
     }
     answers = {name: {"error": "", "snapshots": rows} for name, rows in snapshots.items()}
-    return found_of({"path": "/v", "mounted": True, "empty": False, "free_bytes": 10**9, "stores": answers})
+    return parse_snapshots(
+        {"path": "/v", "mounted": True, "empty": False, "free_bytes": 10**9, "stores": answers}
+    )
 
 
 BURIED = reported(builder1=[("first", 1000, 300), ("good", 2000, 200), ("tiny", 3000, 1), ("small", 4000, 2)])
@@ -295,7 +302,7 @@ BURIED = reported(builder1=[("first", 1000, 300), ("good", 2000, 200), ("tiny", 
     "found", [BURIED, reported(builder2=[("tiny", 3000, 2)], builder1=[("good", 2000, 200)])]
 )
 def test_restore_without_a_time_skips_nearly_empty_snapshots(
-    operation: tuple[Operation, list[str]], found: Found
+    operation: tuple[Operation, list[str]], found: VolumeSnapshots
 ) -> None:
     order = restore.begin(operation[0], Hosts(**vars(found)), RestoreRequest("volume3"))
     assert order is not None

@@ -22,11 +22,15 @@ from bulkhead.errors import (
     SettingsError,
     UnreachableError,
 )
-from bulkhead.operations.base import Operation
-from bulkhead.operations.storage import volume_screen, volumes
-from bulkhead.operations.storage.cluster import Outcome, RealStorageCluster, Repository, RepositoryMove
-from bulkhead.operations.storage.volume_screen import combine
-from bulkhead.operations.storage.volumes import (
+from bulkhead.operations.commands.storage import volume_screen, volumes
+from bulkhead.operations.commands.storage.cluster import (
+    Outcome,
+    RealStorageCluster,
+    Repository,
+    RepositoryMove,
+)
+from bulkhead.operations.commands.storage.volume_screen import combine
+from bulkhead.operations.commands.storage.volumes import (
     BATCH_BYTES,
     BATCH_COUNT,
     MOST_FAILURES,
@@ -36,6 +40,7 @@ from bulkhead.operations.storage.volumes import (
     run_evacuate,
     run_move,
 )
+from bulkhead.operations.skeleton.operation import Operation
 from tests.unit.config.test_application import FORGE, VOLUME
 
 
@@ -51,7 +56,7 @@ class Cluster:
         self.failing: BaseException | None = None
         self.liar = False
 
-    def look(self, *names: str, volume: str = "") -> tuple[list[Repository], list[RepositoryMove]]:
+    def inspect(self, *names: str, volume: str = "") -> tuple[list[Repository], list[RepositoryMove]]:
         chosen = [name for name in self.where if name in names or (volume and self.where[name] == volume)]
         return [Repository(name, self.where[name], 1000) for name in chosen], self.kept
 
@@ -374,7 +379,7 @@ MOVE_ROW = json.dumps(
 
 def test_unreachable_server_is_skipped() -> None:
     wire = Wire(UnreachableError("app1", "no SSH session"), Result(f"noise\n{ROW}\n{MOVE_ROW}\n", "", 0))
-    repositories, moves = real(wire).look(volume="a")
+    repositories, moves = real(wire).inspect(volume="a")
     assert repositories == [Repository("alice/x", "a", 5)]
     assert moves == [RepositoryMove("alice/y", "switched", "a", "b", 5)]
     assert wire.sent[1] == (
@@ -391,12 +396,12 @@ def test_move_is_not_retried_after_a_lost_connection() -> None:
 
 def test_query_is_retried_after_a_lost_connection() -> None:
     wire = Wire(CutOffError("app1", "the session was lost"), Result(f"{ROW}\n", "", 0))
-    assert real(wire).look(volume="a")[0] == [Repository("alice/x", "a", 5)]
+    assert real(wire).inspect(volume="a")[0] == [Repository("alice/x", "a", 5)]
 
 
 def test_command_error_is_reported() -> None:
     with pytest.raises(HostError, match="There is no repository alice/z"):
-        real(Wire(Result("", "CommandError: There is no repository alice/z.\n", 1))).look("alice/z")
+        real(Wire(Result("", "CommandError: There is no repository alice/z.\n", 1))).inspect("alice/z")
 
 
 def test_an_inventory_without_volumes() -> None:

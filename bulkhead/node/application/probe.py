@@ -1,0 +1,28 @@
+"""What `bulkhead status` reads on an application server or a worker host."""
+
+from __future__ import annotations
+
+import json
+import pathlib
+import sys
+from typing import Any
+
+from bulkhead.node.probes.busy import busy as busy
+from bulkhead.node.probing import Settings, output
+
+RELEASE_PROGRAM = "/usr/local/lib/bulkhead/release"
+
+
+def volume_backups(_settings: Settings) -> dict[str, Any] | None:
+    """The backups of this host's volumes (bulkhead/cluster/volume_backups.py). None: it was not converged."""
+    if not pathlib.Path("/etc/bulkhead/volume-backup.json").exists():
+        return None
+    files = pathlib.Path("/var/lib/bulkhead-volume-backup").glob("*.json")
+    return {file.stem: json.loads(file.read_text()) for file in files if not file.name.startswith(".")}
+
+
+def release(_settings: Settings) -> Any:
+    if not pathlib.Path(RELEASE_PROGRAM).exists():
+        raise RuntimeError("this host was never converged as an application server or a worker")
+    # Not -I: the program of 0.1.0 imports a module from its own directory.
+    return json.loads(output(sys.executable, "-ES", RELEASE_PROGRAM, "list"))

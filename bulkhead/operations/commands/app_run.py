@@ -1,0 +1,57 @@
+"""`bulkhead app.run`: runs a command of the application on one of its hosts, such as `manage.py
+createsuperuser`."""
+
+from __future__ import annotations
+
+import shlex
+import subprocess
+import sys
+
+from bulkhead.cluster.connections import Connections, cluster, ssh_settings
+from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.places import project
+from bulkhead.errors import SettingsError, UnreachableError
+from bulkhead.operations.releases.manifest import PROGRAM
+from bulkhead.operations.tiers.application.facts import application_hosts
+
+
+def operate(command: str, name: str | None = None) -> int:
+    """Returns the command's exit code. `name`: the host; by default the first reachable one."""
+    try:
+        arguments = shlex.split(command)
+    except ValueError as error:
+        raise SettingsError(
+            f"The command has an unclosed quote ({error}).", hint="Add the missing quote."
+        ) from None
+    with cluster() as (inventory, connections):
+        host = _host(inventory, connections, name)
+    # Runs OpenSSH, because the command may be interactive.
+    terminal = ["-t"] if sys.stdin.isatty() and sys.stdout.isatty() else []
+    remote = f"sudo {PROGRAM.command('run', *arguments)}"
+    ssh = [
+        "ssh",
+        *terminal,
+        "-o",
+        "LogLevel=ERROR",
+        *ssh_settings(host).arguments,
+        "--",
+        host.address,
+        remote,
+    ]
+    return subprocess.run(ssh, cwd=project(), check=False).returncode
+
+
+def _host(inventory: Inventory, connections: Connections, name: str | None) -> Host:
+    servers, workers = application_hosts(inventory, inventory.checked_application())
+    hosts = {host.name: host for host in (*workers, *servers)}
+    if name is not None and name not in hosts:
+        raise SettingsError(f"{name} does not run the application.", hint=f"Use one of: {', '.join(hosts)}.")
+    errors = []
+    for host in [hosts[name]] if name else hosts.values():
+        try:
+            connections.run(host, "true", sudo=False)
+        except UnreachableError as error:
+            errors.append(error)
+        else:
+            return host
+    raise errors[0]

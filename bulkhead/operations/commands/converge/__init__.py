@@ -1,0 +1,1 @@
+"""`bulkhead converge`: brings the hosts in line with the inventory."""

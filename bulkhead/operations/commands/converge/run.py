@@ -1,0 +1,114 @@
+"""`bulkhead converge`: runs the plays that have work to do, under the lock."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import tempfile
+from pathlib import Path
+
+from bulkhead.cluster import fencing, recording
+from bulkhead.cluster.connections import Connections
+from bulkhead.config.inventory import Inventory, check_files, load
+from bulkhead.errors import FailedError, SettingsError
+from bulkhead.operations.commands.converge import unchanged
+from bulkhead.operations.skeleton.operation import Operation, print_line
+from bulkhead.operations.skeleton.playbooks import (
+    PLAYBOOKS,
+    UPDATE_FIREWALLS,
+    apply,
+    fencing_variables,
+    has_firewall,
+    is_partial,
+    run_playbook,
+)
+
+# Playbooks that do not converge a tier. Other commands run them.
+OTHERS = ("site", "preflight", "deploy", "rollback", "failover", "old_logins", "fencing", "recovery")
+
+
+def tiers() -> list[str]:
+    return sorted(file.stem for file in PLAYBOOKS.glob("*.yml") if file.stem not in OTHERS)
+
+
+def converge(
+    tier: str | None,
+    *,
+    limit: str | None = None,
+    dry_run: bool = False,
+    start_empty: bool = False,
+    full: bool = False,
+) -> None:
+    if tier is not None and tier not in tiers():
+        raise SettingsError(f"There is no tier {tier!r}.", hint=f"Tiers: {', '.join(tiers())}.")
+    check_files(groups="all")
+    name = " ".join(["converge", *([tier] if tier else [])])
+    playbook = tier or "site"
+    arguments = ["--limit", limit] if limit else []
+    if limit:
+        with contextlib.suppress(SettingsError):  # as below
+            for unknown in unknown_in_limit(limit, load()):
+                print_line(
+                    f"Warning: --limit names {unknown}, which is not a host or group in the inventory."
+                )
+    variables = {"pgbackrest_start_empty": True} if start_empty else {}
+    if dry_run:
+        preview = ["--check", "--diff"]
+        with contextlib.suppress(SettingsError):  # as below
+            if is_partial(playbook, arguments) and has_firewall(load()):
+                run_playbook("firewall", preview, UPDATE_FIREWALLS, again=name, progress=False)
+        run_playbook(playbook, [*arguments, *preview], variables, again=name, progress=False)
+        return
+    is_complete = playbook == "site" and not limit
+    with Connections() as connections, tempfile.TemporaryDirectory(prefix="bulkhead-") as directory:
+        if is_complete:
+            # Before the lock: no host is contacted while the inventory has problems.
+            run_playbook("preflight", [], {}, again=name, record_in=Path(directory))
+        try:
+            operation = Operation(load(), name)
+        except SettingsError as error:  # Ansible accepts inventories that operations cannot read
+            print_line(f"Converging without the lock and the ledger: {error.message}")
+            run_playbook(playbook, arguments, variables, again=name)
+            return
+        if is_complete and not start_empty and (Path(directory) / recording.INPUTS).exists():
+            with operation.locked(connections, if_possible=True), operation.record():
+                _play_pending(operation, connections, Path(directory), full=full)
+        else:
+            details = {"limit": limit} if limit else {}
+            apply(operation, connections, playbook, arguments, variables, **details)
+
+
+def _play_pending(operation: Operation, connections: Connections, directory: Path, *, full: bool) -> None:
+    """Runs the plays of site.yml whose hosts or inputs differ from their records, or all with `full`."""
+    variables = fencing_variables(operation.inventory, connections)
+    records = unchanged.Records(operation.inventory, connections, directory, variables)
+    pending = records.everything() if full else records.pending()
+    if not pending:
+        operation.say(f"Nothing to do: all {len(operation.inventory.everyone)} hosts match the inventory.")
+    ran: unchanged.Pending = {}
+    while pending:
+        if any(records.others(pending).values()):
+            operation.say("\n".join(["Only these plays may have work:", *unchanged.describe(pending)]))
+        extra = {**variables, "converge_skipped": records.others(pending)}
+        records.forget(pending)
+        try:
+            run_playbook("site", [], extra, again=operation.name, record_in=directory)
+            if unfinished := records.unfinished(pending):
+                raise FailedError(
+                    f"These plays did not finish: {', '.join(unfinished)}.",
+                    hint=f"Run `{operation.command}` again.",
+                )
+        finally:
+            fencing.forget(connections)
+            for error in records.save(pending).values():
+                operation.say(f"Warning: could not record this converge on {error.message}")
+        ran |= {play: ran.get(play, {}) | hosts for play, hosts in pending.items()}
+        # A play may have changed something that a skipped one manages.
+        pending = records.pending(besides=ran)
+
+
+def unknown_in_limit(limit: str, inventory: Inventory) -> list[str]:
+    """The plain names in an Ansible pattern that match nothing. Wildcards and the like are not checked."""
+    terms = (term.strip().lstrip("!&") for term in re.split("[,:]", limit))
+    known = {*inventory.everyone, *inventory.groups, "all", "ungrouped", "localhost"}
+    return [term for term in terms if re.fullmatch(r"[A-Za-z][\w.-]*", term) and term not in known]

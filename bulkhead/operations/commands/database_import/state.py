@@ -1,0 +1,143 @@
+"""Derives the stage of an import from the two databases. There is no other record of it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.lock import Actions
+from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.node.database_import.objects import BACK, FORWARD
+from bulkhead.operations.commands.database_import.cluster import ImportCluster
+from bulkhead.operations.commands.database_import.source import EXAMPLE
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.status.units import byte_count
+
+# Replication pauses while indexes are built. After this long it catches up, so that the source can free WAL.
+INDEX_BATCH_SECONDS = 600
+
+ABSENT = "absent"
+COPIED = "copied"  # or still being copied: the source is live
+BETWEEN = "between"  # a cutover or rollback was interrupted: both sides are read-only
+SWITCHED = "switched"  # the cluster is live
+
+SEE = "See the import's progress: bulkhead db.import"
+
+
+def stage_of(facts: Mapping[str, Any]) -> str:
+    """The stage, which says which side is live."""
+    cluster, source = facts["cluster"], facts["source"]
+    source_closed = source is not None and source["closed"]
+    if not cluster["copied"]:
+        return ABSENT
+    if not cluster["closed"]:
+        # An interrupted start has not made the cluster's database read-only yet.
+        return SWITCHED if source_closed or FORWARD in cluster["subscriptions"] else ABSENT
+    return BETWEEN if source_closed else COPIED
+
+
+@dataclass(frozen=True)
+class Import:
+    """One run of the command, and the state of both databases."""
+
+    operation: Operation
+    connections: Connections
+    cluster: ImportCluster
+    facts: Mapping[str, Any]
+    stage: str
+
+    @property
+    def source(self) -> Mapping[str, Any]:
+        """Facts of the source. Raises RefusedError if it does not respond."""
+        if self.facts["source"] is None:
+            reason = self.facts["unreachable"]
+            raise RefusedError(
+                f"{self.where} does not respond: {reason}."
+                if reason
+                else "The start of the import was interrupted.",
+                hint=SEE if reason else f"Run it again: bulkhead db.import {EXAMPLE}",
+            )
+        facts: Mapping[str, Any] = self.facts["source"]
+        return facts
+
+    @property
+    def where(self) -> str:
+        return str(self.facts["where"]) or "The source"
+
+    @property
+    def replicates_back(self) -> bool:
+        return bool(self.facts["cluster"]["way_back"])
+
+    def say(self, line: str) -> None:
+        self.operation.say(line)
+
+    def at(self, stage: str) -> Import:
+        return replace(self, stage=stage)
+
+    def complete(self, actions: Actions, seen: Mapping[str, Any]) -> None:
+        """Creates the indexes that were deferred until after the copy. `seen` is the copy's progress."""
+        if seen["incomplete"]:
+            self.say("All rows are copied. Creating indexes, foreign keys and triggers.")
+            while remaining := self.cluster.change(actions, "complete", seconds=INDEX_BATCH_SECONDS):
+                self.say(f"  {remaining} remain.")
+                self.cluster.change(actions, "catch_up", seconds=INDEX_BATCH_SECONDS)
+
+    # --- what `bulkhead db.import` shows --------------------------------------------------------------------
+
+    def show(self) -> None:
+        if self.stage == ABSENT:
+            raise SettingsError("No import is running.", hint=f"To start one: bulkhead db.import {EXAMPLE}")
+        if self.stage == BETWEEN:
+            self.say(f"A cutover or rollback was interrupted: {self.where} and the cluster accept no writes.")
+            self.say("  Cut over to the cluster: bulkhead db.import --switch")
+            self.say("  Roll back to the source: bulkhead db.import --back")
+            return
+        if self.stage == SWITCHED:
+            self.say(f"The cluster has taken over from {self.where}.")
+            if self.facts["source"] is None:
+                self.say(f"The old database does not respond: {self.facts['unreachable']}")
+            elif self.facts["source"]["slots"][FORWARD]:
+                self.say("The cutover's last step was interrupted. Complete it: bulkhead db.import --switch")
+        else:
+            assert self.source
+            progress = self.cluster.ask("progress")
+            self.say(f"{self.where} is live, and the cluster replicates from it: {copied(progress)}.")
+            self.show_errors(progress)
+        self._show_slots()
+        self.show_next()
+
+    def show_errors(self, seen: Mapping[str, Any]) -> None:
+        if seen["errors"]:
+            self.say(f"{seen['errors']} attempts failed and were retried. See why: {self.cluster.journal}")
+
+    def _show_slots(self) -> None:
+        """An abandoned slot fills a disk."""
+        for side, name, slot_name in (("source", self.where, FORWARD), ("cluster", "The cluster", BACK)):
+            slot = (self.facts[side] or {}).get("slots", {}).get(slot_name)
+            if slot is None and slot_name == FORWARD and self.stage == COPIED:
+                self.say(f"{name} has lost the cluster's replication slot, so replication has stopped.")
+                self.say("  It was dropped, or the source failed over. Start again after --finish.")
+            elif slot and slot[2] == "lost":
+                self.say(
+                    f"{name} has removed WAL that the other side still needed, so replication has stopped."
+                )
+            elif slot:
+                idle = "" if slot[0] else ", in an inactive slot"
+                self.say(f"{name} keeps {byte_count(slot[1])} of WAL for the import{idle}.")
+
+    def show_next(self) -> None:
+        if self.stage == SWITCHED:
+            if self.replicates_back:
+                self.say("  Roll back to the old database, with all changes: bulkhead db.import --back")
+            self.say("  Finish the import, which rules out a rollback:   bulkhead db.import --finish")
+        else:
+            self.say("  Measure how long writers will wait: bulkhead db.import --rehearse")
+            self.say("  Cut over to the cluster:            bulkhead db.import --switch")
+            self.say("  Cancel the import:                  bulkhead db.import --finish")
+
+
+def copied(seen: Mapping[str, Any]) -> str:
+    sizes = f"{byte_count(seen['done'])} of {byte_count(seen['bytes'])}"
+    return f"{seen['ready']} of {seen['tables']} tables, {sizes}"

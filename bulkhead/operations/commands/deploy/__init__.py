@@ -1,0 +1,1 @@
+"""Rolling deploys and rollbacks. Start reading at run.py, then node.py."""

@@ -1,0 +1,166 @@
+"""Watches a batch after its switch. Real traffic decides the verdict, or else a smoke test."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Collection, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from itertools import chain
+
+from bulkhead.config.problem import listed
+from bulkhead.errors import FATAL, FailedError
+from bulkhead.operations.commands.deploy.judge.verdict import Verdict, judge
+from bulkhead.operations.commands.deploy.judge.watch import (
+    Retries,
+    TrafficWatch,
+    count_retries,
+    retries_between,
+)
+from bulkhead.operations.commands.deploy.node import NodeFailure
+from bulkhead.operations.commands.deploy.plan import Batch
+from bulkhead.operations.commands.deploy.progress import Progress, names
+from bulkhead.operations.commands.deploy.settings import Settings
+from bulkhead.operations.skeleton.stop import StoppedError
+from bulkhead.operations.tiers.app_servers.pools import ServerPool, serving
+from bulkhead.operations.tiers.application.cluster import DeployCluster
+
+POLL_SECONDS = 1.0
+SMOKE_TEST_SERVERS = 4  # of a batch; all run the same release
+
+
+class Bake:
+    def __init__(
+        self,
+        settings: Settings,
+        cluster: DeployCluster,
+        watch: TrafficWatch,
+        progress: Progress,
+        stopping: threading.Event,
+    ) -> None:
+        self._settings, self._cluster, self._watch = settings, cluster, watch
+        self._progress, self._stopping = progress, stopping
+
+    def run(self, batch: Batch) -> list[str]:
+        """Returns the hosts that were judged, and marks those that regressed as failed."""
+        progress = self._progress
+        judged = [
+            host for host in batch.hosts if host in progress.switched and host not in progress.plan.held
+        ]
+        if not judged or not self._cluster.has_balancers:
+            return []
+        up_to = "up to " if self._settings.bake_ends_early else ""
+        progress.say(f"Watching {names(judged)} for {up_to}{self._settings.bake_seconds} s")
+        verdicts = self._verdicts(judged)
+        for pool, verdict in verdicts.items():
+            progress.say(f"  pool {pool}: {verdict.kind}: {verdict.summary}")
+        summaries = {pool: f"{verdict.kind}: {verdict.summary}" for pool, verdict in verdicts.items()}
+        progress.write("verdict", nodes=judged, verdicts=summaries)
+        if worse := _worse(verdicts):
+            reasons = "; ".join(f"pool {pool}: {verdict.summary}" for pool, verdict in worse.items())
+            for host in judged:
+                failure = NodeFailure(
+                    host, f"it performs worse than the previous release: {reasons}", serves=True
+                )
+                progress.fail(failure, switched=True)
+        else:
+            low_traffic = any(verdict.kind == "inconclusive" for verdict in verdicts.values())
+            self._probe(judged, low_traffic=low_traffic)
+        return judged
+
+    def _verdicts(self, judged: Sequence[str]) -> Mapping[str, Verdict]:
+        """Returns the verdicts when the bake is over, or as soon as a pool regresses."""
+        settings, cluster, switched = self._settings, self._cluster, self._progress.switched
+        deadline = time.monotonic() + settings.bake_seconds
+        retries_before = count_retries(cluster.balancers(), cluster.pools)
+        idle = self._watch.idle_pools() if settings.bake_ends_early else []
+        smoke_tests = self._smoke_tests(judged, idle)
+
+        def current(retries_after: Retries) -> dict[str, Verdict]:
+            retries = retries_between(retries_before, retries_after)
+            real = self._watch.verdicts(switched, judged, min(switched.values()), settings.bounds, retries)
+            return {pool: _decisive(verdict, smoke_tests.get(pool)) for pool, verdict in real.items()}
+
+        def is_over(verdicts: Mapping[str, Verdict]) -> bool:
+            # Any error is a reason to keep watching.
+            is_clear = all(
+                not verdict.errors and (verdict.kind == "good" or pool in idle)
+                for pool, verdict in verdicts.items()
+            )
+            return (settings.bake_ends_early and is_clear) or time.monotonic() > deadline
+
+        while not _worse(verdicts := current({})):
+            if self._stopping.is_set():
+                raise StoppedError
+            if is_over(verdicts):
+                # Users do not notice retried requests, so counting them can wait until the end.
+                verdicts = current(count_retries(cluster.balancers(), cluster.pools))
+                if _worse(verdicts) or is_over(verdicts):
+                    break
+            self._stopping.wait(POLL_SECONDS)
+        if settings.bake_ends_early and not _worse(verdicts):
+            # One server of many can get too few requests although its pool is not idle.
+            undecided = {pool for pool, verdict in verdicts.items() if verdict.kind == "inconclusive"}
+            for pool, smoke_test in self._smoke_tests(judged, undecided - set(idle)).items():
+                verdicts[pool] = _decisive(verdicts[pool], smoke_test)
+        return verdicts
+
+    def _smoke_tests(self, judged: Sequence[str], pools: Collection[str]) -> dict[str, Verdict]:
+        return {
+            pool.name: self._smoke_test(judged, pool)
+            for pool in self._cluster.pools
+            if pool.name in pools and pool.paths
+        }
+
+    def _smoke_test(self, judged: Sequence[str], pool: ServerPool) -> Verdict:
+        """Judges requests of the deploy's own. A server that still runs the old release is the baseline."""
+        progress, bounds = self._progress, self._settings.bounds
+        others = serving(pool, self._cluster.balancers()) - {*progress.switched, *progress.failed}
+        tested = judged[:SMOKE_TEST_SERVERS]
+        hosts = [*tested, *sorted(others)[:1]]
+        try:
+            with ThreadPoolExecutor(len(hosts)) as threads:
+                results = list(
+                    threads.map(
+                        lambda host: self._cluster.smoke_test(host, pool, bounds.least_requests), hosts
+                    )
+                )
+        except FATAL:
+            raise
+        except FailedError as error:
+            return Verdict("inconclusive", error.message)
+        new, baseline = ([*chain(*part)] for part in (results[: len(tested)], results[len(tested) :]))
+        verdict = judge(new, baseline, bounds)
+        return replace(verdict, summary=f"smoke test: {verdict.summary}")
+
+    def _probe(self, judged: Sequence[str], *, low_traffic: bool) -> None:
+        """Checks that each host is still in its pools. With too little traffic, also probes it."""
+        progress, pools = self._progress, self._cluster.pools
+        balancers = self._cluster.balancers()
+        for host in judged:
+            missing = [pool.name for pool in pools if balancers and host not in serving(pool, balancers)]
+            problems = [f"it is no longer in service in pool {listed(missing)}"] if missing else []
+            if low_traffic and not problems:
+                try:
+                    problems = self._cluster.probe(host, progress.plan.target.id)
+                except FATAL:
+                    raise
+                except FailedError as error:
+                    problems = [error.message]
+            if problems:
+                failure = NodeFailure(host, "; ".join(problems), serves=not missing)
+                progress.fail(failure, switched=True)
+        if low_traffic and not any(host in progress.failed for host in judged):
+            progress.say(f"  INCONCLUSIVE: too few requests for a verdict; {names(judged)} passed the probes")
+
+
+def _worse(verdicts: Mapping[str, Verdict]) -> dict[str, Verdict]:
+    return {pool: verdict for pool, verdict in verdicts.items() if verdict.kind == "worse"}
+
+
+def _decisive(real: Verdict, smoke_test: Verdict | None) -> Verdict:
+    """Successful requests of a smoke test never hide the errors of users."""
+    if smoke_test is None or (smoke_test.kind != "worse" and (real.errors or real.kind == "worse")):
+        return real
+    return smoke_test

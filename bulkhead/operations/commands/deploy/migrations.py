@@ -1,0 +1,73 @@
+"""Finds the database migrations that a release adds, by file name."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from bulkhead.cluster.connections import Connections
+from bulkhead.config.application import Application
+from bulkhead.config.inventory import Inventory, store_of
+from bulkhead.errors import HostError
+from bulkhead.operations.commands.deploy import restore_warning
+from bulkhead.operations.commands.deploy.plan import DeployPlan
+from bulkhead.operations.releases.migrations import is_migration
+from bulkhead.operations.releases.store.local import manifest_of
+
+# Prints "= RELEASE", then the release's migration files. A release that is not on the host has none.
+LIST = (
+    'cd {directory}/releases || exit 0; for each in {releases}; do echo "= $each"; '
+    "(cd \"$each/app\" 2>/dev/null && find . -path '*/migrations/*.py'); done; true"
+)
+
+NEW = "    new: "
+
+
+def parse(output: str) -> dict[str, set[str]]:
+    """Migration files by release, from the output of LIST."""
+    files: dict[str, set[str]] = {}
+    release = ""
+    for line in output.splitlines():
+        if line.startswith("= "):
+            release = line.removeprefix("= ")
+        elif is_migration(path := line.removeprefix("./")):
+            files.setdefault(release, set()).add(path)
+    return files
+
+
+def new_lines(new: Collection[str] | None, old: Collection[str]) -> list[str]:
+    """Returns lines for the plan. `new` is None if the release's files are not known yet."""
+    if new is None:
+        return ["    new migrations are unknown until the release is uploaded"]
+    return [f"{NEW}{path}" for path in sorted(set(new) - set(old))] or ["    no new migrations"]
+
+
+def added(
+    inventory: Inventory,
+    connections: Connections,
+    application: Application,
+    plan: DeployPlan,
+    *,
+    from_work_tree: bool,
+) -> list[str]:
+    """Returns lines for the plan; none if no migration runs."""
+    if not plan.migrate:
+        return []
+    node = plan.nodes[plan.migrate_on]
+    host = inventory.host(node.host)
+    directory = host.literal("release_directory", f"/srv/{application.name}")
+    releases = [release for release in (node.current, plan.target.id) if release]
+    try:
+        result = connections.run(host, LIST.format(directory=directory, releases=" ".join(releases)))
+    except HostError as error:
+        return [f"    cannot list the new migrations: {error.reason}"]
+    files = parse(result.stdout)
+    new: Collection[str] | None = files.get(plan.target.id)
+    if new is None and plan.target.id in node.sha256:
+        new = ()
+    if new is None and from_work_tree and (manifest := manifest_of(store_of(inventory), plan.target.id)):
+        new = manifest.migrations
+    lines = new_lines(new, files.get(str(node.current), ()))
+    if node.current is None and len(lines) > 1:  # the first release
+        lines = [f"{NEW}all {len(lines)} migrations"]
+    has_new = any(line.startswith(NEW) for line in lines)
+    return lines + (restore_warning.warnings(inventory, connections) if has_new else [])

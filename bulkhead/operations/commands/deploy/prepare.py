@@ -1,0 +1,279 @@
+"""Prepares a deploy without changing any host: facts, the last operation, settings, release and plan."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from typing import Any
+
+from bulkhead.cluster import history
+from bulkhead.cluster.connections import Connections, ssh_command
+from bulkhead.cluster.lock import Actions
+from bulkhead.config.application import Application
+from bulkhead.config.inventory import Inventory, store_of
+from bulkhead.config.own_settings import Settings as OwnSettings
+from bulkhead.config.own_settings import converged_fields, differing
+from bulkhead.config.problem import listed
+from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.node.application.service_environment import digests
+from bulkhead.operations.commands.deploy import environment, migrations, resume
+from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, lines, make_plan
+from bulkhead.operations.commands.deploy.request import DeployRequest
+from bulkhead.operations.commands.deploy.settings import Settings, settings_of
+from bulkhead.operations.releases.build.run import find_or_build
+from bulkhead.operations.releases.manifest import Release
+from bulkhead.operations.releases.store.local import RELEASE_ID, manifest_of, require_stored, stored
+from bulkhead.operations.releases.store.shared import fetch
+from bulkhead.operations.tiers.application import facts
+from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.hosts import AppNode, Target
+
+NO_LIMIT = 10**6
+
+
+@dataclass(frozen=True)
+class Preparation:
+    inventory: Inventory
+    application: Application
+    cluster: RealDeployCluster
+    facts: facts.DeployFacts
+    plan: DeployPlan
+    settings: Settings
+    options: Mapping[str, Any]  # from the command line, or from the resumed deploy's
+    resumed: bool
+    from_work_tree: bool  # the release was built from the current source
+    unfinished: history.Left | None  # the interrupted operation that this one follows
+
+    @property
+    def nothing_to_do(self) -> bool:
+        """An interrupted operation must be verified and closed, even if all of its hosts are switched."""
+        last, plan = self.unfinished, self.plan
+        closes = last is not None and (
+            plan.operation == ROLLBACK or last.release == plan.target.id or bool(plan.own)
+        )
+        return plan.nothing_to_do and not self.facts.lost and not closes
+
+    def require_sound(self) -> None:
+        """Raises RefusedError if a precondition of the operation fails."""
+        if self.application.checks.strict and self.plan.operation == DEPLOY and self._outdated:
+            raise RefusedError(
+                f"An older version of Bulkhead set up {listed(self._outdated)}, which cannot check settings.",
+                hint="Run `bulkhead converge` first.",
+            )
+        facts.require_sound(
+            self.facts,
+            self.plan.target,
+            self.cluster.pools,
+            max_failed=self.settings.max_failed,
+            has_balancers=self.cluster.has_balancers,
+            repairs=self.plan.operation == ROLLBACK or self.resumed,
+            marked=frozenset(host for host, _ in self.plan.own),
+            application=self.application.name,
+            on=lambda host, command: f"{ssh_command(self.inventory.host(host))} {command}",
+        )
+
+    @property
+    def _outdated(self) -> list[str]:
+        return [host for host, node in self.plan.nodes.items() if node.settings is None]
+
+    def warnings(self) -> list[str]:
+        """Returns warnings about changes that the operation cannot apply."""
+        if self._outdated:
+            hosts = listed(self._outdated)
+            return [f"WARNING: until the next `bulkhead converge`, deploys change no settings on {hosts}."]
+        wanted = converged_fields(self.inventory.variables.get("application", {}))
+        known = [node.description for node in self.plan.nodes.values() if node.description]
+        if fields := sorted({name for description in known for name in differing(description, wanted)}):
+            names = listed(f"application.{name}" for name in fields)
+            return [f"WARNING: only `bulkhead converge` applies the changes to {names}."]
+        return []
+
+    def lines(self, connections: Connections) -> list[str]:
+        """Returns the plan for the screen."""
+        shown = []
+        if last := self.unfinished:
+            shown.append(
+                f"The last {last.operation} ({last.release}, by {last.by} at {last.at}) "
+                f"stopped at {last.steps}."
+            )
+        queues = {name: queue.drain_deadline_seconds for name, queue in self.application.queues.items()}
+        shown += lines(
+            self.plan,
+            self.cluster.pools,
+            queues,
+            max_failed=self.settings.max_failed,
+            on_failure=self.settings.on_failure,
+            bake=self.settings.bake_seconds,
+            bake_ends_early=self.settings.bake_ends_early,
+            migrations=migrations.added(
+                self.inventory,
+                connections,
+                self.application,
+                self.plan,
+                from_work_tree=self.from_work_tree,
+            ),
+        )
+        if self.plan.nothing_to_do:
+            shown.append("  all hosts are already switched; only the external check and the cleanup remain")
+        return shown + [
+            f"  {name} is unreachable ({reason}); it copies its peers' drains when it starts"
+            for name, reason in self.facts.silent.items()
+        ]
+
+    def entry(self) -> dict[str, Any]:
+        """Returns the first ledger entry. The next operation reads it (resume.py), possibly with another
+        version of Bulkhead, so fields must keep their names and meanings."""
+        plan, last = self.plan, self.unfinished
+        manifest = manifest_of(store_of(self.inventory), plan.target.id)
+        return {
+            "release": plan.target.id,
+            "commit": manifest.commit if manifest else "",
+            "before": dict(plan.before),
+            "batches": [list(batch.hosts) for batch in plan.batches],
+            "held": sorted(plan.held),
+            "marked": sorted(plan.own),
+            "options": {name: value for name, value in self.options.items() if value is not None},
+            "migrated": bool(last and last.migrated and last.release == plan.target.id),
+            "finished": bool(last and last.finished and last.release == plan.target.id),
+            "steps": plan.steps,
+            "step": 0,
+        }
+
+
+def prepare(
+    inventory: Inventory,
+    connections: Connections,
+    actions: Actions,
+    request: DeployRequest,
+    say: Callable[[str], None],
+) -> Preparation:
+    """Builds the release if necessary. Raises an Error if the operation cannot start."""
+    application = inventory.checked_application()
+    # First, to report an unreachable host before a build, which takes minutes.
+    with ThreadPoolExecutor(1) as background:
+        servers, workers = facts.application_hosts(inventory, application)
+        is_rollback = request.operation == ROLLBACK
+        evaluated = background.submit(
+            environment.of_hosts, inventory, [*servers, *workers], only_secrets=is_rollback
+        )
+        cluster_facts = facts.settled(inventory, connections, application)
+        operations = history.past_operations(inventory, connections)
+    try:
+        own_settings = evaluated.result()
+    except SettingsError as error:
+        if not is_rollback:
+            raise
+        say(f"WARNING: the hosts keep their current secrets. {error.message}")
+        own_settings = {host: {"secrets": {}} for host in cluster_facts.nodes}
+    last = history.left_by(operations)
+    options = dict(request.options or {})
+    operation = request.operation
+    if request.resume:
+        last = resume.to_resume(last)
+        operation = last.operation
+        options = {**last.options, **{name: value for name, value in options.items() if value is not None}}
+    unfinished = last if last is not None and last.open else None
+    settings = settings_of(inventory, options)
+    if operation == ROLLBACK:
+        # A rollback must not stop halfway: it skips the hosts that fail.
+        settings = replace(settings, max_failed=NO_LIMIT, bake_seconds=0)
+    elif options.get("bake") is None and not any(node.current for node in cluster_facts.nodes.values()):
+        # A first release: there are no users to watch, and no other release to compare with.
+        settings = replace(settings, bake_seconds=0)
+    if request.release and RELEASE_ID.fullmatch(request.release):
+        fetch(inventory, request.release)
+    if operation == DEPLOY and not request.resume:
+        release: Release | None = (
+            require_stored(store_of(inventory), request.release)
+            if request.release
+            else find_or_build(inventory, connections, say)
+        )
+        assert release is not None
+        target = _target(release)
+    else:
+        wanted = last.release if request.resume and last is not None else request.release
+        previous = [node.previous for node in cluster_facts.nodes.values()]
+        target, release = _existing(
+            inventory, wanted or resume.release_before(operations, previous), cluster_facts
+        )
+    held, own = resume.drained_by(last, cluster_facts.drained)
+    migrated = request.resume and unfinished is not None and unfinished.migrated
+    after, owed = resume.last_command(last, operation, target.id, application.after)
+    if options.get("no_migrate"):
+        migrated, after, owed = True, (), False
+    own_settings = {
+        host: {"secrets": own_settings[host]["secrets"]} if operation == ROLLBACK else own_settings[host]
+        for host, node in cluster_facts.nodes.items()
+        if node.settings is not None
+    }
+    have_packages = [
+        host
+        for host, node in cluster_facts.nodes.items()
+        if release and release.manifest.packages in node.packages
+    ]
+    cluster = RealDeployCluster(
+        inventory, connections, actions, application, release, own_settings, have_packages
+    )
+    plan = make_plan(
+        operation,
+        target,
+        {host: _with_changes(node, own_settings.get(host, {})) for host, node in cluster_facts.nodes.items()},
+        cluster.pools,
+        cluster_facts.balancers,
+        batches=settings.batches if operation == DEPLOY else "100%",
+        at_once=settings.at_once,
+        migrate=() if operation == ROLLBACK or migrated else (application.migrate or ()),
+        held=held,
+        own=own,
+        lost=cluster_facts.lost,
+        before=resume.inherited(last, operation, target.id),
+        ran=resume.ran_since(operations, target.id if operation == ROLLBACK else None),
+        after=after,
+        owes_after=owed,
+    )
+    return Preparation(
+        inventory=inventory,
+        application=application,
+        cluster=cluster,
+        facts=cluster_facts,
+        plan=plan,
+        settings=settings,
+        options=options,
+        resumed=request.resume,
+        from_work_tree=not request.release and not request.resume,
+        unfinished=unfinished,
+    )
+
+
+def _with_changes(node: AppNode, settings: OwnSettings) -> AppNode:
+    """A rollback has only secrets, and changes no settings of a release that already runs."""
+    if node.current is None or node.settings is None or "values" not in settings:
+        return node
+    return replace(node, changed_settings=tuple(differing(node.settings, digests(settings))))
+
+
+def _existing(
+    inventory: Inventory, release: str, cluster_facts: facts.DeployFacts
+) -> tuple[Target, Release | None]:
+    """Returns a release from the hosts, or from the controller's store if some of them lack it."""
+    # Hosts first: if another controller built the release, its archive is not in this store.
+    digests: Sequence[str | None] = list({node.sha256.get(release) for node in cluster_facts.nodes.values()})
+    if len(digests) == 1 and digests[0] is not None:
+        return Target(release, digests[0], description="already on every host"), None
+    store = store_of(inventory)
+    fetch(inventory, release)
+    archived = stored(store, release)
+    if archived is None:
+        lacking = [host for host, node in cluster_facts.nodes.items() if release not in node.sha256]
+        raise RefusedError(
+            f"Release {release} is not on {', '.join(lacking)}, and not in the release store {store}.",
+            hint="Pick another from `bulkhead releases`, then run: bulkhead rollback RELEASE",
+        )
+    return _target(archived), archived
+
+
+def _target(release: Release) -> Target:
+    manifest = release.manifest
+    description = f"{manifest.bytes / 1e6:.1f} MB, built {manifest.built_at}"
+    return Target(manifest.id, manifest.sha256, manifest.bytes, manifest.unpacked_bytes, description)

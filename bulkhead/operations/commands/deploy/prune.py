@@ -1,0 +1,71 @@
+"""Removes old releases from the hosts and the controller's store, and old timelines. Keeps every release that
+is current or previous on any host."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from pathlib import Path
+
+from bulkhead.cluster import ledger
+from bulkhead.errors import FATAL, Error
+from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan
+from bulkhead.operations.releases.store.local import newest_only
+from bulkhead.operations.tiers.application.cluster import DeployCluster
+from bulkhead.terminal.text import plural
+
+TIMELINES = "timelines"
+
+
+def spared(plan: DeployPlan) -> list[str]:
+    """Returns the releases that are current or previous on any host, before or after the run."""
+    releases = {plan.target.id, *plan.before.values()}
+    for node in plan.nodes.values():
+        releases |= {node.current, node.previous}
+    return sorted(release for release in releases if release)
+
+
+def after(cluster: DeployCluster, plan: DeployPlan, keep: int, say: Callable[[str], None]) -> None:
+    """Prunes every host, including those that an interrupted run switched. The deploy has already succeeded,
+    so a failure is only reported."""
+    results = cluster.prune(list(plan.nodes), keep, spared(plan))
+    for result in results.values():
+        if isinstance(result, FATAL):
+            raise result
+    for host, result in results.items():
+        if isinstance(result, Error):
+            say(f"Could not remove old releases: {result.message}")
+            continue
+        for line in result.strip().splitlines():
+            say(f"{host}: {line}")
+
+
+def here(store: Path, spare: Collection[str], keep: int, say: Callable[[str], None]) -> None:
+    """Prunes the controller's store, which keeps as many releases and timelines as a host keeps releases. A
+    failure is only reported."""
+    try:
+        kept = {*spare, *elsewhere(store)}
+        manifests = sorted(store.glob("*.json"), key=lambda manifest: manifest.stat().st_mtime, reverse=True)
+        removable = [manifest for manifest in manifests if manifest.stem not in kept]
+        expired = removable[max(0, keep - (len(manifests) - len(removable))) :]
+        for manifest in expired:
+            manifest.unlink()  # first: an archive without its manifest does not count as a release
+            manifest.with_name(f"{manifest.stem}.tar.zst").unlink(missing_ok=True)
+        timelines = newest_only(store / TIMELINES, "*.svg", keep)
+    except OSError as error:
+        say(f"Could not remove old releases from {store}: {error}")
+        return
+    removed = [f"releases {', '.join(manifest.stem for manifest in expired)}"] if expired else []
+    removed += [plural(len(timelines), "old timeline")] if timelines else []
+    if removed:
+        say(f"Removed from {store}: {' and '.join(removed)}")
+
+
+def elsewhere(store: Path) -> set[str]:
+    """Returns the releases that other environments in this store need: the target of each one's last deploy
+    or rollback, and the releases that it replaced."""
+    last: dict[str, set[str]] = {}
+    for entry in ledger.written_in(store):
+        if entry["event"] == "began" and entry["operation"] in (DEPLOY, ROLLBACK):
+            releases = {entry.get("release"), *entry.get("before", {}).values()}
+            last[entry["environment"]] = {release for release in releases if release}
+    return set().union(*last.values())

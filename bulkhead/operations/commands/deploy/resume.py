@@ -1,0 +1,118 @@
+"""Reads from the ledger what the last deploy or rollback left: its release, the hosts' previous releases, and
+the servers that are still drained."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+
+from bulkhead.cluster.history import SERVED, Entry, Left, left_by
+from bulkhead.errors import RefusedError
+from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK
+from bulkhead.operations.releases.migrations import that_ran
+from bulkhead.operations.tiers.app_servers.pools import Mark
+
+
+def inherited(left: Left | None, operation: str, release: str) -> Mapping[str, str | None] | None:
+    """Returns the hosts' releases from before an unfinished deploy, as rollback targets for the next one: no
+    host may roll back to an unfinished release. The target of any other host is its current release."""
+    if left is None or not left.open or operation != DEPLOY or (left.served and left.release != release):
+        return None
+    before = dict.fromkeys(left.before, left.release) if left.operation == ROLLBACK else left.before
+    return {host: previous for host, previous in before.items() if previous not in (None, release)}
+
+
+def last_command(
+    left: Left | None, operation: str, release: str, command: Sequence[str] | None
+) -> tuple[Sequence[str], bool]:
+    """Returns this deploy's `after` command, and whether an unfinished deploy of the release still owes
+    it."""
+    same = left is not None and left.open and (left.operation, left.release) == (DEPLOY, release)
+    if operation == ROLLBACK or (same and left is not None and left.finished):
+        return (), False
+    return command or (), same
+
+
+def ran_since(operations: Sequence[Sequence[Entry]], release: str | None) -> list[str]:
+    """Returns the migrations applied since this release was last live; with None, since any release was."""
+    ran: list[str] = []
+    for entries in operations:
+        for entry in entries:
+            if entry["event"] == "migrated":
+                ran += that_ran(str(entry["said"]))
+        if entries[-1].get("result") in SERVED and entries[0]["operation"] in (DEPLOY, ROLLBACK):
+            ran = ran if release not in (None, entries[0].get("release")) else []
+    return ran
+
+
+def unfinished(operations: Sequence[Sequence[Entry]]) -> set[str]:
+    """Returns the releases that no deploy has completed."""
+    completed: dict[str, bool] = {}
+    for entries in operations:
+        if entries[0]["operation"] in (DEPLOY, ROLLBACK):
+            release = str(entries[0].get("release", ""))
+            completed[release] = completed.get(release, False) or entries[-1].get("result") in SERVED
+    return {release for release, served in completed.items() if not served}
+
+
+def drained_by(left: Left | None, drained: Collection[Mark]) -> tuple[frozenset[Mark], frozenset[Mark]]:
+    """Splits the current drains into operators' and the last operation's. Only an interrupted operation
+    leaves any; a drain that is not in its ledger entries is an operator's."""
+    own = left.made if left is not None and left.open else frozenset()
+    return frozenset(drained) - own, frozenset(drained) & own
+
+
+def to_resume(left: Left | None) -> Left:
+    if left is None or not left.open:
+        reason = (
+            f"the last deploy ({left.release}, by {left.by}) completed" if left else "the ledger has none"
+        )
+        raise RefusedError(
+            f"There is no deploy to resume: {reason}.",
+            hint="To start a new one, run: bulkhead deploy",
+        )
+    if left.going_back:
+        raise RefusedError(
+            f"The deploy of {left.release} failed, and its rollback was interrupted.",
+            hint="Complete the rollback: bulkhead rollback",
+        )
+    return left
+
+
+def _last_release_change(operations: Sequence[Sequence[Entry]]) -> Left | None:
+    """The last completed deploy or rollback, except those that only gave empty hosts the live release."""
+    last: Left | None = None
+    for entries in operations:
+        rollout = left_by([entries])
+        if rollout is None or not rollout.served:
+            continue
+        replaced = set(rollout.before.values()) - {None, rollout.release}
+        if last is None or replaced or rollout.release != last.release:
+            last = rollout
+    return last
+
+
+def release_before(operations: Sequence[Sequence[Entry]], previous: Sequence[str | None]) -> str:
+    """Returns the default target of `bulkhead rollback`, which is the same for all hosts. `previous`: the
+    hosts' previous releases, in case the ledger does not have them."""
+    last = left_by(operations)
+    unfinished_last = last is not None and last.open
+    if not unfinished_last:
+        # A deploy that was rolled back automatically has nothing to undo: use the one before it.
+        last = _last_release_change(operations)
+    if last is not None and last.operation == ROLLBACK:
+        if unfinished_last:
+            return last.release
+        raise RefusedError(
+            f"The last operation was already a rollback: to {last.release}, by {last.by} at {last.at}.",
+            hint="Pick a release from `bulkhead releases`, then run: bulkhead rollback RELEASE",
+        )
+    before = list(last.before.values()) if last is not None and last.before else list(previous)
+    excluded = unfinished(operations) | ({last.release} if last is not None else set())
+    candidates = Counter(release for release in before if release and release not in excluded)
+    if not candidates:
+        raise RefusedError(
+            "There is no release to roll back to: no host has run another fully deployed release.",
+            hint="Pick a release from `bulkhead releases`, then run: bulkhead rollback RELEASE",
+        )
+    return candidates.most_common(1)[0][0]

@@ -1,0 +1,70 @@
+"""Installs the live release on new application servers and workers.
+
+This is not a deploy: it runs no migration, and does not change the release history that `rollback` reads.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.config.background import needs_workers
+from bulkhead.config.inventory import store_of
+from bulkhead.config.problem import listed
+from bulkhead.errors import RefusedError
+from bulkhead.operations.releases.manifest import Release
+from bulkhead.operations.releases.store.live_release import read
+from bulkhead.operations.releases.store.local import require_stored
+from bulkhead.operations.releases.store.shared import fetch
+from bulkhead.operations.skeleton.membership import Peers
+from bulkhead.operations.skeleton.survey import Survey
+from bulkhead.operations.tiers.application import facts
+from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.hosts import Target
+
+
+def receivers(survey: Survey, names: Sequence[str]) -> list[str]:
+    """The hosts among `names` that run the application."""
+    workers = survey.names("workers") if needs_workers(survey.inventory.application) else []
+    return [name for name in names if name in (*survey.names("app_servers"), *workers)]
+
+
+def live(survey: Survey, connections: Connections, joining: Sequence[str]) -> Release | None:
+    """The live release, or None before the first deploy. Refuses if the store lacks its archive."""
+    inventory = survey.inventory
+    running = {
+        node.release.current
+        for node in survey.nodes.values()
+        if node.host not in joining and node.release and node.release.current
+    }
+    if len(running) > 1:
+        raise RefusedError(
+            f"The hosts run different releases: {listed(sorted(running))}.",
+            hint="Finish the deploy first: bulkhead deploy --resume, or bulkhead rollback",
+        )
+    if not running:
+        recorded = read(inventory, connections)
+        if recorded is None:
+            return None
+        running = {recorded.id}
+    (release,) = running
+    fetch(inventory, release)
+    try:
+        return require_stored(store_of(inventory), release)
+    except RefusedError as error:
+        error.hint = (
+            "Run this command on the machine that deployed it. Or check out its source, and build it again: "
+            "bulkhead deploy --dry-run --max-failed 1"
+        )
+        raise
+
+
+def install(peers: Peers, release: Release, name: str) -> None:
+    """The host fails the load balancers' health checks until the release has started."""
+    inventory = peers.inventory
+    application = inventory.checked_application()
+    cluster = RealDeployCluster(inventory, peers.connections, peers.actions, application, release)
+    listing = facts.listing(peers.connections, inventory.host(name))
+    if not listing["releases"].get(release.id):
+        answers_of(cluster.send([name]), doing=f"Sending {release.id}")
+    cluster.switch(name, Target(release.id, release.manifest.sha256))

@@ -1,0 +1,1 @@
+"""`bulkhead db.restore`, `db.drill` and `db.copy`."""

@@ -1,0 +1,166 @@
+"""`bulkhead db.restore --to TIME --into HOST`: a copy beside the live cluster, to recover a single table."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Mapping
+from datetime import UTC, datetime
+
+from bulkhead.cluster.connections import Connections, ssh_command
+from bulkhead.cluster.history import past_operations
+from bulkhead.cluster.lock import Actions
+from bulkhead.config.inventory import Inventory
+from bulkhead.config.problem import listed
+from bulkhead.errors import CancelledError, RefusedError, SettingsError
+from bulkhead.operations.skeleton.moment import Moment, parse
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.databases.restore import history
+from bulkhead.operations.tiers.databases.restore.cluster import Order, RealDatabases
+from bulkhead.operations.tiers.databases.restore.plan import (
+    SPARE_BYTES,
+    DatabaseHost,
+    checked_source,
+    require_possible,
+)
+from bulkhead.operations.tiers.databases.restore.source import Source
+from bulkhead.status.units import byte_count
+from bulkhead.terminal import screen
+
+COPY = "copy"
+SOCKET = "/var/lib/postgresql/restore/copy/socket"
+
+
+def operate(
+    operation: Operation, connections: Connections, host: str, *, to: str | None, remove: bool
+) -> None:
+    inventory = operation.inventory
+    names = [database.name for database in inventory.hosts("databases")]
+    if host not in names:
+        raise SettingsError(
+            f"{host} is not a database host, so it has neither PostgreSQL nor access to the backups.",
+            hint=f"Database hosts: {listed(names)}.",
+        )
+    if remove:
+        with operation.locked(connections) as actions:
+            _remove(operation, RealDatabases(inventory, connections, actions), host)
+        return
+    if to is not None:
+        # Only the start needs the lock. Deploys may continue during a long copy.
+        with operation.locked(connections) as actions:
+            if not _start_copy(operation, RealDatabases(inventory, connections, actions), host, to):
+                return
+    _follow(operation, RealDatabases(inventory, connections, Actions(connections, None)), host)
+
+
+def _remove(operation: Operation, databases: RealDatabases, host: str) -> None:
+    if databases.state(host, COPY)["wish"] is None:
+        raise RefusedError(f"There is no copy on {host}.")
+    if operation.confirm(f"Delete the copy on {host}?"):
+        databases.remove(host, COPY)
+        operation.say(f"Deleted the copy on {host}.")
+
+
+def _start_copy(operation: Operation, databases: RealDatabases, host: str, to: str) -> bool:
+    """Whether a copy was started."""
+    moment = parse(to, datetime.now(UTC).astimezone())
+    if databases.state(host, COPY)["wish"] is not None:
+        raise RefusedError(
+            f"{host} already has a copy.",
+            hint=f"Use it: {_command(host)}\n  Or delete it: {_command(host)} --remove",
+        )
+    members = databases.inspect()
+    source = choose_backup(operation.inventory, databases, moment, members, host)
+    backup = source.backup
+    operation.say(f"Copy PostgreSQL as it was at {moment} to {host}, beside its live member")
+    if moment.assumed:
+        operation.say(f"  --to has no time zone, so this machine's is used: {moment.assumed}")
+    operation.say(f"  backup      {backup.label} ({backup.kind}, {byte_count(backup.bytes)})")
+    operation.say("  The live cluster keeps serving. The copy accepts only local connections.")
+    if not operation.confirm("Create the copy?"):
+        return False
+    with operation.record(host=host) as record:
+        start(databases, members, host, order_for(moment, source))
+        record("started", host=host)
+    return True
+
+
+def primary_of(members: Mapping[str, DatabaseHost]) -> DatabaseHost | None:
+    return next((member for member in members.values() if member.leads and not member.foreign), None)
+
+
+def order_for(moment: Moment, source: Source) -> Order:
+    label = source.backup.label
+    return Order(secrets.token_hex(4), moment.for_postgres, label, source.timeline, source.repository)
+
+
+def start(databases: RealDatabases, members: Mapping[str, DatabaseHost], host: str, order: Order) -> None:
+    """Starts the copy, which continues on the host without the controller."""
+    if primary := primary_of(members):
+        databases.archive_present(primary.host)  # the target time may be a moment ago
+    databases.begin(host, COPY, order)
+
+
+def choose_backup(
+    inventory: Inventory,
+    databases: RealDatabases,
+    moment: Moment,
+    members: Mapping[str, DatabaseHost],
+    host: str,
+) -> Source:
+    """The backup for a copy on this host. Raises RefusedError if there is none, or no space for it."""
+    member, primary = members[host], primary_of(members)
+    if member.format < 2:  # its program cannot read the repository's own history
+        source = checked_source(
+            moment, member, history.branches(past_operations(inventory, databases.connections))
+        )
+    else:
+        require_possible(moment, member)
+        source = databases.source(host, moment, primary.timeline if primary else None)
+    if member.free_bytes < source.backup.bytes + SPARE_BYTES:
+        raise RefusedError(
+            f"{member.host} has too little disk space: the copy needs "
+            f"{byte_count(source.backup.bytes + SPARE_BYTES)}, and {byte_count(member.free_bytes)} are free.",
+            hint="Choose another database host, or free space there.",
+        )
+    return source
+
+
+def _follow(operation: Operation, databases: RealDatabases, host: str) -> None:
+    order = databases.state(host, COPY)["wish"]
+    if order is None:
+        raise RefusedError(f"There is no copy on {host}.", hint=f"Create one: {_command(host)} --to TIME")
+    steps = screen.Steps(1)
+    steps.step(f"copy of {order['target']}", host=host)
+    try:
+        databases.follow(host, COPY, order["id"], steps.note)
+    except KeyboardInterrupt:
+        raise CancelledError(
+            f"Stopped (Ctrl-C). {host} continues restoring the copy.",
+            hint=f"Follow it: {_command(host)}\n  Delete it: {_command(host)} --remove",
+        ) from None
+    for line in usage(operation.inventory, host, databases.leader()):
+        operation.say(line)
+
+
+def usage(inventory: Inventory, host: str, leader: str | None) -> list[str]:
+    """The commands that recover a table from the copy."""
+    database = inventory.application["name"]
+    on_copy = f"{ssh_command(inventory.host(host))} sudo -iu postgres"
+    on_primary = (
+        f"{ssh_command(inventory.host(leader))} sudo -iu postgres"
+        if leader
+        else "ssh PRIMARY sudo -iu postgres"
+    )
+    return [
+        f"The copy is running on {host}. Connect to it:",
+        f"  {on_copy} psql -h {SOCKET} {database}",
+        "Recover a table that the live database no longer has (replace TABLE):",
+        f"  {on_copy} pg_dump -h {SOCKET} -t TABLE {database}"
+        f" | {on_primary} psql -q1 -o /dev/null -v ON_ERROR_STOP=1 {database}",
+        "Delete the copy:",
+        f"  {_command(host)} --remove",
+    ]
+
+
+def _command(host: str) -> str:
+    return f"bulkhead db.restore --into {host}"

@@ -1,0 +1,295 @@
+"""`bulkhead db.copy`: replaces this environment's database with data from another environment's backups.
+
+The backup is restored inside the source environment, and only a dump leaves it (docs/staging.md).
+"""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Callable, Sequence
+
+from bulkhead.cluster import ledger
+from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.relay import relay
+from bulkhead.config.inventory import Inventory, load_environment
+from bulkhead.config.places import ansible_inventory
+from bulkhead.config.problem import listed
+from bulkhead.errors import CancelledError, Error, FailedError, RefusedError, SettingsError
+from bulkhead.operations.commands.restore.fill_hosts import (
+    CopyPlan,
+    Database,
+    SourceEnvironment,
+    TargetEnvironment,
+)
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.status.units import byte_count
+from bulkhead.terminal import screen, signals
+
+ALLOWED = "database_copy_from"
+PROGRESS_SECONDS = 10
+
+
+def operate(
+    inventory: Inventory,
+    connections: Connections,
+    source_name: str | None,
+    *,
+    to: str | None,
+    yes: bool,
+    dry_run: bool,
+) -> None:
+    if not source_name:
+        raise SettingsError(
+            "db.copy needs --from, the environment that has the data.",
+            hint="Example: bulkhead --environment staging db.copy --from production",
+        )
+    to = None if to == "latest" else to  # the hints of db.restore name it
+    source_inventory = load_source(inventory, source_name)
+    name = shlex.join(["db.copy", "--from", source_name, *(["--to", to] if to else [])])
+    operation = Operation(inventory, name, yes, dry_run)
+    with Connections() as source_connections, operation.locked(connections) as actions:
+        source = SourceEnvironment(source_name, source_inventory, source_connections)
+        plan = source.plan(to)
+        target = TargetEnvironment(inventory, connections, actions)
+        old = target.inspect()
+        require_no_replication(old, target.name)
+        if to is None:  # for an earlier time, only the restored copy can be checked
+            require_loadable(source.inspect_live(plan), old, target)
+        for line in plan_lines(plan, source, target, old):
+            operation.say(line)
+        if not operation.confirm(f"Delete the data of {target.name}?", answer=target.name):
+            return
+        with operation.record(source=source_name, target=plan.order.target) as record:
+            new = Fill(operation, source, target, plan, record).run(old)
+    operation.say(f"{target.name} has the data of {source_name} from {plan.moment}.")
+    migrate = inventory.application.get("migrate") or ()
+    workers = [host.name for host in target.workers]
+    for line in (*migration_lines(old, new, migrate), *worker_lines(workers)):
+        operation.say(line)
+
+
+def load_source(target: Inventory, name: str) -> Inventory:
+    """The source's inventory. Raises SettingsError unless the target's inventory allows this direction."""
+    ansible_inventory(name)  # reports a misspelt name as such
+    target_name = target.environment_name
+    if name == target_name:
+        raise SettingsError(
+            f"{name} is both the source and the target.",
+            hint="--environment is the target: bulkhead --environment staging db.copy --from production",
+        )
+    allowed = next(iter(target.everyone.values())).literal(ALLOWED) or []
+    if not isinstance(allowed, list):
+        raise SettingsError(
+            f"{ALLOWED} must be a list, not {allowed!r} ({target.sources}).",
+            hint=f"Example: {ALLOWED}: [production]",
+        )
+    if name not in allowed:
+        raise SettingsError(
+            f"This would delete the data of {target_name}, and its inventory does not allow copies from "
+            f"{name}.",
+            hint=f"If {target_name} is the right target, set `{ALLOWED}: [{name}]` in its group_vars/all.",
+        )
+    source = load_environment(name)
+    if source.environment_name == target_name:
+        raise SettingsError(
+            f"The source and the target both have `environment_name: {target_name}` ({source.sources}).",
+            hint="Choose two different environments, each with its own name.",
+        )
+    for inventory in (source, target):
+        if not inventory.hosts("databases"):
+            raise SettingsError(
+                f"{inventory.environment_name} has no database hosts ({inventory.sources}).",
+                hint="Add the group `databases`: docs/databases.md",
+            )
+    return source
+
+
+def require_no_replication(old: Database, environment: str) -> None:
+    if old.replication:
+        raise RefusedError(
+            f"The database of {environment} takes part in logical replication ({listed(old.replication)}), "
+            "so it cannot be dropped.",
+            hint="Drop these subscriptions and slots. For an import, run: bulkhead db.import --finish",
+        )
+
+
+def require_loadable(new: Database, old: Database, target: TargetEnvironment) -> None:
+    """The target's inventory decides which extensions a superuser creates; the dump does not."""
+    if missing := [name for name in new.extensions if name not in (*old.privileged, *old.trusted)]:
+        raise RefusedError(
+            f"The data needs extensions that {target.name} does not have: {listed(missing)}.",
+            hint="Add them to application.extensions, then run: bulkhead converge databases",
+        )
+    target.require_space(new.bytes)
+
+
+def privileged_extensions(new: Database, old: Database) -> dict[str, str]:
+    """The extensions that the superuser creates before the load, each with its schema in the source."""
+    names = [name for name in (*new.extensions, *old.extensions) if name in old.privileged]
+    return {name: new.extensions.get(name) or old.extensions[name] for name in names}
+
+
+def plan_lines(
+    plan: CopyPlan, source: SourceEnvironment, target: TargetEnvironment, old: Database
+) -> list[str]:
+    backup = plan.backup
+    lines = [f"Replace the database of {target.name} with that of {source.name} at {plan.moment}"]
+    if plan.moment.assumed:
+        lines.append(f"  --to has no time zone, so this machine's is used: {plan.moment.assumed}")
+    lines += [
+        f"  backup      {backup.label} ({backup.kind}, {byte_count(backup.bytes)})",
+        f"  reads       a temporary copy on {plan.host} of {source.name}; the live database keeps serving",
+        f"  DELETES     database {target.database} ({byte_count(old.bytes)}) of {target.name}, once the new "
+        "one has loaded",
+    ]
+    if target.workers:
+        hosts = listed(host.name for host in target.workers)
+        lines.append(f"  stops       workers, schedulers and timers on {hosts} of {target.name}")
+    return lines
+
+
+def migration_lines(old: Database, new: Database, migrate: Sequence[str]) -> list[str]:
+    lines = []
+    if ahead := sorted(set(new.migrations) - set(old.migrations)):
+        lines.append(f"The copy has migrations that the replaced database did not have: {listed(ahead)}.")
+        lines.append("  Deploy a release that contains them.")
+    if behind := sorted(set(old.migrations) - set(new.migrations)):
+        lines.append(f"The copy lacks migrations that the replaced database had: {listed(behind)}.")
+    if migrate:
+        lines.append(f"Apply the migrations of the current release: bulkhead app.run {shlex.join(migrate)}")
+    return lines
+
+
+def worker_lines(workers: Sequence[str]) -> list[str]:
+    lines = [
+        "The data may contain real e-mail addresses, webhooks and pending jobs. Remove or redirect them.",
+        "Cache entries and queued tasks still refer to the replaced data. Clear them: docs/staging.md",
+    ]
+    if workers:
+        lines.append("Workers, schedulers and timers stay stopped until you run:")
+        lines += [f"  bulkhead undrain {host}" for host in workers]
+    return lines
+
+
+class Fill:
+    """One confirmed run. Whatever happens, it deletes the source's copy and the target's spare database."""
+
+    def __init__(
+        self,
+        operation: Operation,
+        source: SourceEnvironment,
+        target: TargetEnvironment,
+        plan: CopyPlan,
+        record: ledger.Record,
+    ) -> None:
+        self._operation = operation
+        self._source = source
+        self._target = target
+        self._plan = plan
+        self._record = record
+        self._steps = screen.Steps(5 if target.workers else 4)
+        self._data = "is unchanged"
+        self._drained = False
+        self._has_copy = False
+        self._leftovers: list[str] = []
+
+    def run(self, old: Database) -> Database:
+        """Returns the new database."""
+        try:
+            try:
+                new = self._load(old)
+                self._swap()
+            finally:
+                self._remove_copy()
+                self._clean(
+                    self._target.clean, f"The next run drops the spare database in {self._target.name}."
+                )
+        except KeyboardInterrupt:
+            raise CancelledError(f"Interrupted. {self._state()}", hint=self._hints()) from None
+        except Error as error:
+            unchanged = isinstance(error, RefusedError) and not self._drained and not self._leftovers
+            raise (RefusedError if unchanged else FailedError)(
+                f"{error.message}\n  {self._state()}", hint=self._hints(error.hint)
+            ) from None
+        if self._leftovers:
+            raise FailedError(f"The cleanup failed. {self._state()}", hint=self._hints())
+        return new
+
+    def _load(self, old: Database) -> Database:
+        source, target, plan, steps = self._source, self._target, self._plan, self._steps
+        steps.step(f"restore a temporary copy in {source.name}", host=plan.host)
+        self._has_copy = True
+        # No entry for the target may be recorded within this call: it would go to the source's etcd.
+        source.start(plan, f"--environment {target.name} {self._operation.name}")
+        new = source.wait_for_copy(plan, steps.note)
+        self._record("copy restored")
+        require_loadable(new, old, target)
+
+        steps.step(
+            f"load {byte_count(new.bytes)} into a new database in {target.name}", host=target.primary.name
+        )
+        extensions = privileged_extensions(new, old)
+        for name in source.export(plan, list(extensions)):
+            steps.note(f"left out: {name}")
+        target.prepare(extensions)
+        sent = relay(source.dump(plan), target.load(), self._progress())
+        steps.note(f"loaded a compressed dump of {byte_count(sent)}")
+        target.adopt()
+        self._record("loaded", bytes=sent)
+
+        steps.step(f"delete the temporary copy in {source.name}", host=plan.host)
+        self._remove_copy()
+        return new
+
+    def _swap(self) -> None:
+        target = self._target
+        if target.workers:
+            self._steps.step(
+                f"stop workers, schedulers and timers in {target.name}; running tasks finish first"
+            )
+            self._drained = True
+            target.drain(self._record)
+        self._steps.step(f"swap the databases in {target.name}", host=target.primary.name)
+        with signals.undisturbed():
+            self._data = "is either unchanged or completely replaced"
+            target.swap()
+            self._data = "was replaced"
+            self._record("swapped")
+        if server := target.log_in():
+            self._steps.note("the application logs in to the new database", host=server)
+
+    def _progress(self) -> Callable[[int], None]:
+        reported, reported_bytes = time.monotonic(), 0
+
+        def report(sent: int) -> None:
+            nonlocal reported, reported_bytes
+            self._target.require_lock()
+            # Nothing is sent while indexes are built, which can take hours.
+            if time.monotonic() - reported >= PROGRESS_SECONDS * (1 if sent > reported_bytes else 6):
+                reported, reported_bytes = time.monotonic(), sent
+                self._steps.note(f"still loading; sent {byte_count(sent)}")
+
+        return report
+
+    def _remove_copy(self) -> None:
+        if self._has_copy:
+            self._has_copy = False
+            hint = f"Delete the copy in {self._source.name}: {self._source.remove_command(self._plan)}"
+            self._clean(lambda: self._source.remove(self._plan), hint)
+
+    def _clean(self, action: Callable[[], None], hint: str) -> None:
+        with signals.undisturbed():
+            try:
+                action()
+            except Error as error:
+                self._steps.note(f"cleanup failed: {error.message}")
+                self._leftovers.append(hint)
+
+    def _state(self) -> str:
+        return f"The data of {self._target.name} {self._data}."
+
+    def _hints(self, first: str = "") -> str:
+        workers = self._target.workers if self._drained else []
+        undrain = [f"Start the stopped workers: bulkhead undrain {host.name}" for host in workers]
+        return "\n  ".join(filter(None, [first, *self._leftovers, *undrain]))

@@ -1,0 +1,241 @@
+"""The two environments of `bulkhead db.copy`. Each has its own connections, because host names repeat."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any
+
+from bulkhead.cluster import ledger
+from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.programs import AS_POSTGRES, Probe, last_line
+from bulkhead.cluster.relay import LIMIT_SECONDS, End
+from bulkhead.config.background import needs_workers
+from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.problem import listed
+from bulkhead.errors import Error, HostError, RefusedError
+from bulkhead.operations.commands.restore import copy
+from bulkhead.operations.skeleton.facade import Remote
+from bulkhead.operations.skeleton.moment import Moment, moment_of, parse
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.databases.restore.cluster import Order, RealDatabases
+from bulkhead.operations.tiers.databases.restore.plan import SPARE_BYTES, DatabaseHost
+from bulkhead.operations.tiers.databases.restore.source import Backup
+from bulkhead.operations.tiers.workers.cluster import RealWorkerCluster, require_node
+from bulkhead.status.units import byte_count
+from bulkhead.terminal import screen
+
+PROBE = Probe("database_copy", AS_POSTGRES)
+STEP_SECONDS = 600.0
+INCOMING = "bulkhead.copy"  # as in node/probes/database_copy.py
+# pg_dump has no roles. The schema bulkhead_import belongs to a running import.
+DUMP = (
+    "nice pg_dump --format=custom --compress=zstd:1 --no-privileges --no-publications --no-subscriptions"
+    " --no-security-labels --exclude-schema=bulkhead_import"
+)
+# Not psql, which would execute backslash commands. The swap commits synchronously, and with it all rows.
+LOAD = (
+    "env PGOPTIONS=-csynchronous_commit=off pg_restore --exit-on-error --no-owner --no-tablespaces"
+    f" --host=/run/postgresql --username={INCOMING} --dbname={INCOMING}"
+)
+
+
+@dataclass(frozen=True)
+class Database:
+    """The application's database on one server."""
+
+    bytes: int
+    extensions: Mapping[str, str]  # name -> schema, in the order of creation
+    privileged: Sequence[str]  # extensions that a superuser created
+    trusted: Sequence[str]  # extensions that the database's owner can create
+    replication: Sequence[str]  # subscriptions and logical slots
+    migrations: Sequence[str]
+
+
+@dataclass(frozen=True)
+class CopyPlan:
+    """The temporary copy in the source environment."""
+
+    host: str
+    moment: Moment
+    backup: Backup
+    order: Order
+    members: Mapping[str, DatabaseHost]
+
+
+def _step(actions: Actions, host: Host, step: str, seconds: float = STEP_SECONDS, **arguments: Any) -> Any:
+    request = {"step": step, "arguments": arguments}
+    result = PROBE.run(actions, host, secrets=request, seconds=seconds, check=False)
+    if result.code:
+        raise HostError(host.name, f"step `{step}` failed: {last_line(result.stderr).rstrip('.')}.")
+    return json.loads(result.stdout)
+
+
+def _as_postgres(command: str) -> str:
+    return f"cd / && sudo -n -- runuser -u postgres -- {command}"
+
+
+def choose_host(members: Mapping[str, DatabaseHost], taken: Sequence[str]) -> DatabaseHost:
+    """The host for the copy: a standby, unless the primary is alone. `taken` hosts have a copy already."""
+    standbys = [member for member in members.values() if not member.leads] or list(members.values())
+    available = [member for member in standbys if member.host not in taken]
+    if not available:
+        raise _occupied([member.host for member in standbys])
+    return min(available, key=lambda member: (bool(member.problem), -member.free_bytes))
+
+
+def _occupied(hosts: Sequence[str]) -> RefusedError:
+    return RefusedError(
+        f"There is already a copy on {listed(hosts)}, and a host can have only one.",
+        hint=f"If nobody needs it, delete it: bulkhead db.restore --into {hosts[0]} --remove",
+    )
+
+
+class SourceEnvironment(Remote):
+    """Holds the lock only while it starts the copy, so that a long load blocks no deploy."""
+
+    def __init__(self, name: str, inventory: Inventory, connections: Connections) -> None:
+        super().__init__(inventory, connections, Actions(connections, None))
+        self.name = name
+        self._databases = RealDatabases(inventory, connections, self._actions)
+        self._database = str(inventory.application["name"])
+
+    @contextmanager
+    def _named_in_errors(self) -> Iterator[None]:
+        """Otherwise the commands in a hint would be printed with the target's `--environment`."""
+        try:
+            yield
+        except Error as error:
+            error.message = f"{self.name}: {screen.typed_again(error.message, self.name)}"
+            error.hint = screen.typed_again(error.hint, self.name)
+            raise
+
+    def plan(self, to: str | None) -> CopyPlan:
+        moment = None if to is None else parse(to, datetime.now(UTC).astimezone())
+        with self._named_in_errors():
+            members = self._databases.inspect()
+            if moment is None and copy.primary_of(members) is None:
+                raise RefusedError(
+                    "PostgreSQL has no primary, so its current state cannot be archived.",
+                    hint="Add --to with an archived time. See the backups: bulkhead status",
+                )
+            moment = moment or moment_of(int(min(member.now for member in members.values())))
+            member = choose_host(members, [name for name in members if self._copy_id(name)])
+            source = copy.choose_backup(self._inventory, self._databases, moment, members, member.host)
+        return CopyPlan(member.host, moment, source.backup, copy.order_for(moment, source), members)
+
+    def inspect_live(self, plan: CopyPlan) -> Database:
+        primary = copy.primary_of(plan.members)
+        assert primary is not None  # a plan without a target time needs one
+        return Database(**self._step(primary.host, "inspect"))
+
+    def start(self, plan: CopyPlan, command: str) -> None:
+        """`command` names the operation in this environment's lock and ledger."""
+        operation = Operation(self._inventory, command)
+        with self._named_in_errors(), operation.locked(self._connections) as actions:
+            if self._copy_id(plan.host):  # started while the operator read the plan
+                raise _occupied([plan.host])
+            with operation.record(target=plan.order.target) as record:
+                databases = RealDatabases(self._inventory, self._connections, actions)
+                copy.start(databases, plan.members, plan.host, plan.order)
+                record("started", host=plan.host)
+
+    def wait_for_copy(self, plan: CopyPlan, note: Callable[[str], None]) -> Database:
+        with self._named_in_errors():
+            self._databases.follow(plan.host, copy.COPY, plan.order.id, note)
+        return Database(**self._step(plan.host, "inspect", socket=copy.SOCKET))
+
+    def export(self, plan: CopyPlan, privileged: Sequence[str]) -> list[str]:
+        """Prepares the copy for the dump, and returns the objects that are left out."""
+        return list(self._step(plan.host, "export", socket=copy.SOCKET, privileged=list(privileged)))
+
+    def dump(self, plan: CopyPlan) -> End:
+        command = _as_postgres(f"{DUMP} --host={copy.SOCKET} {shlex.quote(self._database)}")
+        return End(self._inventory.host(plan.host), command, f"pg_dump in {self.name}")
+
+    def remove(self, plan: CopyPlan) -> None:
+        """Deletes the copy, unless it is somebody else's. One that has only just started has no id yet."""
+        with self._named_in_errors():
+            if self._copy_id(plan.host) in ("", plan.order.id):
+                self._databases.remove(plan.host, copy.COPY)
+
+    def remove_command(self, plan: CopyPlan) -> str:
+        return screen.typed_again(f"bulkhead db.restore --into {plan.host} --remove", self.name)
+
+    def _copy_id(self, host: str) -> str:
+        return str((self._databases.state(host, copy.COPY)["wish"] or {}).get("id", ""))
+
+    def _step(self, host: str, step: str, **arguments: Any) -> Any:
+        with self._named_in_errors():
+            return _step(
+                self._actions, self._inventory.host(host), step, database=self._database, **arguments
+            )
+
+
+class TargetEnvironment(Remote):
+    """Raises RefusedError unless PostgreSQL has a primary and every worker host can be drained."""
+
+    def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
+        super().__init__(inventory, connections, actions)
+        self.name = inventory.environment_name
+        self.database = str(inventory.application["name"])  # also the name of its owner
+        primary = RealDatabases(inventory, connections, actions).leader()
+        if primary is None:
+            raise RefusedError(f"PostgreSQL of {self.name} has no primary.", hint="See why: bulkhead status")
+        self.primary = inventory.host(primary)
+        self.workers = inventory.hosts("workers") if needs_workers(inventory.application) else []
+        if self.workers:
+            cluster = RealWorkerCluster(inventory, connections, actions)
+            nodes, _ = cluster.inspect()
+            for host in self.workers:
+                require_node(host.name, nodes, cluster)
+
+    def inspect(self) -> Database:
+        return Database(**_step(self._actions, self.primary, "inspect", database=self.database))
+
+    def require_space(self, size_bytes: int) -> None:
+        """Every member stores both databases until the swap. One that is down catches up later."""
+        free = self._connections.map_hosts(
+            self._inventory.hosts("databases"), lambda host: _step(self._actions, host, "free_bytes")
+        )
+        for host, free_bytes in free.items():
+            if not isinstance(free_bytes, Error) and free_bytes < size_bytes + SPARE_BYTES:
+                raise RefusedError(
+                    f"{host} of {self.name} has too little disk space: the new database needs "
+                    f"{byte_count(size_bytes + SPARE_BYTES)}, and {byte_count(free_bytes)} are free.",
+                    hint="Free space there, or enlarge the disk.",
+                )
+
+    def prepare(self, extensions: Mapping[str, str]) -> None:
+        _step(self._actions, self.primary, "prepare", extensions=list(extensions.items()))
+
+    def load(self) -> End:
+        return End(self.primary, _as_postgres(LOAD), f"pg_restore in {self.name}")
+
+    def require_lock(self) -> None:
+        if self._actions.lock:
+            self._actions.lock.require()
+
+    def adopt(self) -> None:
+        _step(self._actions, self.primary, "adopt", LIMIT_SECONDS, owner=self.database)
+
+    def drain(self, record: ledger.Record) -> None:
+        """Returns when no worker, scheduler, process or timer runs."""
+        cluster = RealWorkerCluster(self._inventory, self._connections, self._actions)
+        outcomes = self._connections.map_hosts(self.workers, lambda host: cluster.drain(host.name))
+        record("drained", hosts=list(answers_of(outcomes, doing="Stopping the workers")))
+
+    def swap(self) -> None:
+        _step(self._actions, self.primary, "swap", database=self.database)
+
+    def log_in(self) -> str:
+        """Returns an application server that logged in to the database, if the environment has any."""
+        return RealDatabases(self._inventory, self._connections, self._actions).log_in()
+
+    def clean(self) -> None:
+        _step(self._actions, self.primary, "clean")

@@ -1,0 +1,396 @@
+"""`bulkhead db.restore --to TIME`: point-in-time recovery of the database cluster.
+
+After a restore, no member can resume replication from its old position. So all members stop, one is restored
+outside Patroni and becomes the primary, and the others are cloned from it. The former primary is cloned last,
+and until then its data allows a rollback.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import Any
+
+from bulkhead.cluster import ledger
+from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.history import RESTORE, past_operations
+from bulkhead.config.problem import listed
+from bulkhead.errors import FATAL, CancelledError, Error, FailedError, HostError, RefusedError, SettingsError
+from bulkhead.operations.skeleton.moment import EXAMPLE, LATEST, Moment, moment_of, parse_target
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.databases.restore import clients, history, plan
+from bulkhead.operations.tiers.databases.restore.cluster import Databases, RealDatabases
+from bulkhead.operations.tiers.databases.restore.history import Entry, Progress
+from bulkhead.operations.tiers.databases.restore.plan import DatabaseHost, RestorePlan
+from bulkhead.operations.tiers.databases.restore.source import Source
+from bulkhead.terminal import screen
+
+RESUME, BACK = "bulkhead db.restore --resume", "bulkhead db.restore --back"
+WITHOUT_ARCHIVE = "With --no-backup, db.restore continues, and the changes that are not archived are lost."
+# The marker commits every minute, so a longer silence means that the database was down.
+SILENT_SECONDS = 180
+
+
+@dataclass(frozen=True)
+class RestoreRequest:
+    """The command's options."""
+
+    to: str | None = None
+    resume: bool = False
+    back: bool = False
+    no_backup: bool = False
+    recovers: bool = False  # a stage of `bulkhead recover`
+
+
+def operate(operation: Operation, connections: Connections, request: RestoreRequest) -> None:
+    inventory = operation.inventory
+    if not inventory.hosts("databases"):
+        raise RefusedError(f"The inventory has no databases ({inventory.sources}).")
+    if sum((request.to is not None, request.resume, request.back)) != 1:
+        raise SettingsError("Pass exactly one of --to, --resume and --back.", hint=EXAMPLE)
+    with operation.locked(connections) as actions:
+        past = past_operations(inventory, connections)
+        run(operation, RealDatabases(inventory, connections, actions), request, past)
+        if not operation.dry_run and operation.name.startswith(RESTORE):  # a recovery deploys a release next
+            clients.record_release(inventory, connections, past, operation.say)
+
+
+def run(
+    operation: Operation, databases: Databases, request: RestoreRequest, past: Sequence[Sequence[Entry]]
+) -> None:
+    """`past`: the ledger."""
+    interrupted = history.progress(past)
+    if interrupted is not None and not interrupted.open:
+        interrupted = None
+    if request.to is not None:
+        if interrupted is not None:
+            raise RefusedError(
+                f"The restore to {interrupted.plan.target} by {interrupted.by} was interrupted: "
+                f"{interrupted.stands}.",
+                hint=ways_on(interrupted),
+            )
+        _start_restore(operation, databases, request.to, past, request)
+        return
+    if interrupted is None:
+        raise RefusedError("No restore was interrupted.", hint="See what is running: bulkhead status")
+    operation.say(f"The restore to {interrupted.plan.target} by {interrupted.by}: {interrupted.stands}.")
+    if request.back:
+        _roll_back(operation, databases, interrupted)
+    elif interrupted.returning:
+        raise RefusedError("Its rollback has already started, and must be completed.", hint=BACK)
+    elif operation.confirm("Continue it?"):
+        _perform(operation, databases, interrupted.plan, interrupted.events)
+
+
+def ways_on(left: Progress) -> str:
+    """The commands that complete an interrupted restore or undo it."""
+    if left.returning:
+        return f"Complete the rollback: {BACK}"
+    if left.plan.recovers:
+        return f"Continue it: {left.command}"
+    undo = f"\n  Or roll back to the data from before it: {BACK}" if left.can_return else ""
+    return f"Continue it: {RESUME}{undo}"
+
+
+def _start_restore(
+    operation: Operation,
+    databases: Databases,
+    to: str,
+    past: Sequence[Sequence[Entry]],
+    request: RestoreRequest,
+) -> None:
+    moment = parse_target(to, datetime.now(UTC).astimezone())
+    members = databases.inspect()
+    if paused := next((member.host for member in members.values() if member.paused), None):
+        raise RefusedError(
+            "Patroni is paused, so it would not start the restored database.",
+            hint=f"On {paused}, run: sudo patronictl resume --wait",
+        )
+    host = plan.target_host(members)
+    source, is_archived = choose_source(
+        databases, members, host, moment, past, archives=not operation.dry_run, may_lose=request.no_backup
+    )
+    planned = plan.plan_for(secrets.token_hex(4), moment, members, source)
+    planned = replace(
+        planned, unarchived=planned.leader is not None and not is_archived, recovers=request.recovers
+    )
+    migrations = []
+    if moment and host.format >= 2:
+        migrations = databases.migrations_since(planned.leader or host.host, planned.at, past)
+    environment = operation.inventory.environment_name
+    for line in (
+        *plan.lines(planned, source, moment, environment, host.now),
+        *plan.consequences(members, migrations, has_cache=bool(operation.inventory.hosts("caches"))),
+    ):
+        operation.say(line)
+    primary = planned.leader if is_archived and not request.no_backup else None
+    if primary is not None:
+        operation.say(f"  first       {primary} backs up the current data; --no-backup skips that")
+    if not operation.confirm("This replaces the data of all members.", answer=environment):
+        return
+    if primary is not None:
+        _back_up_present(operation, databases, primary, planned)
+    _perform(operation, databases, planned, ())
+    if migrations:
+        operation.say("The running release may need the undone migrations. Roll back to an earlier one")
+        operation.say("(bulkhead rollback), or apply them again (bulkhead app.run python manage.py migrate).")
+
+
+def choose_source(
+    databases: Databases,
+    members: Mapping[str, DatabaseHost],
+    host: DatabaseHost,
+    moment: Moment | None,
+    past: Sequence[Sequence[Entry]],
+    *,
+    archives: bool,
+    may_lose: bool = False,
+) -> tuple[Source, bool]:
+    """The backup that `host` restores, and whether the primary's changes up to now are in the archive.
+
+    `archives`: first make the primary archive them. `may_lose`: continue if it cannot.
+    """
+    plan.require_possible(moment, host)
+    primary = next((member for member in members.values() if member.leads and not member.foreign), None)
+    source = None
+    if host.format < 2:
+        if moment is None:
+            raise RefusedError(
+                f"{host.host} has an older program, which needs a time.",
+                hint="Update it: bulkhead converge databases",
+            )
+        source = plan.checked_source(moment, host, history.branches(past))
+        plan.plan_for("", moment, members, source)  # refuses before the primary is asked
+    if primary is not None and archives:
+        try:
+            databases.archive_present(primary.host)
+        except FATAL:
+            raise
+        except HostError as error:
+            if not may_lose or host.format < 2:
+                error.hint = error.hint or "Check the backups: bulkhead status\n  " + WITHOUT_ARCHIVE
+                raise
+            primary = None
+    source = source or databases.source(host.host, moment, primary.timeline if primary else None)
+    return source, primary is not None
+
+
+def _back_up_present(operation: Operation, databases: Databases, primary: str, planned: RestorePlan) -> None:
+    to = LATEST if planned.latest else moment_of(planned.at).typed
+    without = f"Restore without it: bulkhead db.restore --to '{to}' --no-backup"
+    operation.say(f"{primary} backs up the current data. The database keeps serving.")
+    try:
+        label = databases.back_up_present(primary, operation.say)
+    except KeyboardInterrupt:
+        raise CancelledError(
+            "Stopped (Ctrl-C) before the restore started. The backup continues.", hint=without
+        ) from None
+    except FATAL:
+        raise
+    except HostError as error:
+        raise FailedError(
+            f"{error.message} The restore has not started.",
+            hint=f"{error.hint}\n  {without}" if error.hint else without,
+        ) from None
+    operation.say(f"The current data is in backup {label}.")
+
+
+class _Journal:
+    """The completed steps of this restore, which it also writes to the ledger."""
+
+    def __init__(
+        self, planned: RestorePlan, before: Sequence[Entry], record: ledger.Record, command: str
+    ) -> None:
+        self._command = command
+        self._plan = planned
+        self._events = list(before)
+        self._record = record
+
+    def __call__(self, event: str, **fields: Any) -> None:
+        self._events.append({"event": event, **fields})
+        self._record(event, **fields)
+
+    @property
+    def progress(self) -> Progress:
+        return Progress(self._plan, "", "", tuple(self._events), open=True, command=self._command)
+
+
+@contextmanager
+def _recorded(operation: Operation, planned: RestorePlan, before: Sequence[Entry]) -> Iterator[_Journal]:
+    """Records the steps. Adds the restore's state and the next commands to errors."""
+    with operation.record(
+        hosts=list(planned.members),
+        restore=planned.recorded(),
+        command=operation.command,
+        resumed=bool(before),
+        back=any(entry["event"] == history.RETURNING for entry in before),
+    ) as record:
+        journal = _Journal(planned, before, record, operation.command)
+        try:
+            yield journal
+        except KeyboardInterrupt:
+            raise CancelledError(_stopped("Stopped (Ctrl-C)", journal), hint=_hint(journal)) from None
+        except FATAL:
+            raise
+        except Error as error:
+            raise FailedError(
+                _stopped(error.message.rstrip("."), journal), hint=_hint(journal, error)
+            ) from None
+
+
+def _perform(
+    operation: Operation, databases: Databases, planned: RestorePlan, before: Sequence[Entry]
+) -> None:
+    """Runs the steps that are not in `before`."""
+    with _recorded(operation, planned, before) as journal:
+        _restore(operation, databases, planned, journal)
+
+
+def _stopped(reason: str, journal: _Journal) -> str:
+    if not journal.progress.has(history.STOPPING):
+        return f"{reason}. Nothing was changed."
+    return f"{reason}.\n  Now {journal.progress.stands}."
+
+
+def _hint(journal: _Journal, error: Error | None = None) -> str:
+    first = f"{error.hint}\n  " if error and error.hint else ""
+    return first + (ways_on(journal.progress) if journal.progress.has(history.STOPPING) else "")
+
+
+def _restore(operation: Operation, databases: Databases, planned: RestorePlan, journal: _Journal) -> None:
+    steps = screen.Steps(4 + len(planned.others))
+    started = time.monotonic()
+
+    if not journal.progress.has(history.STOPPING):
+        journal(history.STOPPING)
+    steps.step(f"stop PostgreSQL on {listed(planned.members)}")
+    if not journal.progress.has(history.STOPPED):
+        _stop(databases, planned)
+        journal(history.STOPPED)
+
+    steps.step(f"restore to {planned.target}", host=planned.host)
+    if not journal.progress.has(history.RESTORED):
+        result = databases.restore(planned, steps.note)
+        journal(history.RESTORED, host=planned.host, **_result(result))
+        for line in reached(planned, result):
+            steps.note(line)
+
+    steps.step("become the primary with the restored data", host=planned.host)
+    if not journal.progress.has(history.LEADS):
+        _clear_cache(operation, databases, steps)
+        databases.forget(planned.host)
+        databases.start(planned.host)
+        databases.wait_until_it_leads(planned.host)
+        journal(history.LEADS, host=planned.host)
+    # In a recovery, load balancers and application servers may not exist yet.
+    address = "" if planned.recovers else databases.check_from_outside()
+    steps.note(
+        f"accepts writes{f' at {address}:5432' if address else ''} after {time.monotonic() - started:.0f} s"
+    )
+
+    _clone(databases, planned, journal, steps)
+    steps.step("start a new backup", host=planned.host)
+    databases.back_up(planned.host)
+    if not planned.recovers and planned.repository and (login := databases.log_in()):
+        operation.say(f"{login} logs in with the application's settings.")
+    operation.say(f"Restored PostgreSQL to {planned.target} on {listed(planned.members)}.")
+
+
+def reached(planned: RestorePlan, result: Mapping[str, Any]) -> list[str]:
+    """What PostgreSQL reports about the point where it stopped."""
+    last = result.get("last_commit")
+    report = [f"reached: the last change is from {last or 'the backup'}"]
+    if "next_commit" in result:
+        report.append(f"         the next one, from {result['next_commit']}, is left out")
+    # In UTC, as PostgreSQL prints it, so the texts compare like the times.
+    if last and not planned.latest and last < moment_of(planned.at - SILENT_SECONDS).for_postgres:
+        report.append("warning: that is minutes before the target time. Was the database down then?")
+    if result.get("importing"):
+        report.append(
+            "warning: an import had not cut over then. Rows may be missing, and sequences are not set"
+        )
+    return report
+
+
+def _clear_cache(operation: Operation, databases: Databases, steps: screen.Steps) -> None:
+    """Otherwise cached entries of undone rows would be served for new rows that reuse their ids."""
+    if operation.inventory.hosts("caches") and not databases.clear_cache():
+        steps.note("the cache has no primary, so it was not emptied")
+
+
+def _stop(databases: Databases, planned: RestorePlan) -> None:
+    """Stops the primary last. Otherwise a standby would take over, and the primary would miss its changes."""
+    for host in sorted(planned.members, key=lambda host: host == planned.leader):
+        databases.stop(host)
+
+
+def _result(state: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: state[name] for name in ("timeline", "last_commit", "next_commit") if name in state}
+
+
+def _clone(databases: Databases, planned: RestorePlan, journal: _Journal, steps: screen.Steps) -> None:
+    for host in planned.others:
+        steps.step(f"clone from {planned.host}", host=host)
+        if journal.progress.has(history.CLONED, host):
+            continue
+        journal(history.CLONING, host=host)
+        if planned.unarchived or planned.recovers:
+            databases.clone(host, force=True)
+        else:
+            databases.clone(host)
+        databases.wait_until_it_streams(host, steps.note)
+        journal(history.CLONED, host=host)
+
+
+def _roll_back(operation: Operation, databases: Databases, interrupted: Progress) -> None:
+    planned = interrupted.plan
+    if not interrupted.can_return or planned.leader is None:
+        raise RefusedError(
+            f"No host still has the data from before the restore: {interrupted.stands}.",
+            hint=f"Complete it: {RESUME}\n  Then restore to the time before it: bulkhead db.restore --to "
+            "TIME",
+        )
+    operation.say(
+        f"{planned.leader} becomes the primary again, with all the data that it had when it was stopped."
+    )
+    if interrupted.has(history.LEADS):
+        operation.say(f"Everything written to {planned.host} since then will be lost.")
+    if not operation.confirm("Roll back to the data from before the restore?"):
+        return
+    with _recorded(operation, planned, interrupted.events) as journal:
+        _restore_old_primary(operation, databases, planned, planned.leader, journal)
+    operation.say(f"Rolled back to the data from before the restore on {listed(planned.members)}.")
+
+
+def _restore_old_primary(
+    operation: Operation, databases: Databases, planned: RestorePlan, primary: str, journal: _Journal
+) -> None:
+    others = [host for host in planned.members if host != primary]
+    steps = screen.Steps(2 + len(others))
+    if not journal.progress.has(history.RETURNING):
+        journal(history.RETURNING)
+    steps.step(f"stop PostgreSQL on {listed(planned.members)}")
+    if not journal.progress.has(history.RETURNED):
+        _stop(databases, planned)
+        databases.abandon(planned.host)
+
+    steps.step("become the primary with the old data", host=primary)
+    if not journal.progress.has(history.RETURNED):
+        if journal.progress.has(history.RESTORED) and planned.timeline_before:
+            databases.leave_timeline(primary, planned.id, planned.timeline_before)
+        _clear_cache(operation, databases, steps)
+        databases.forget(primary)
+        databases.start(primary)
+        databases.wait_until_it_leads(primary)
+        journal(history.RETURNED, host=primary)
+
+    # Even hosts that the restore has not touched are cloned. A standby asks its primary for the history of
+    # every intermediate timeline, and this primary has none for the timeline that the restore started.
+    for host in others:
+        steps.step(f"clone from {primary}", host=host)
+        databases.clone(host)
+        databases.wait_until_it_streams(host, steps.note)

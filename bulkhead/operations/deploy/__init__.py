@@ -1,1 +1,0 @@
-"""Rolling deploys and rollbacks. Start reading at run.py, then node.py and cluster.py."""

@@ -1,0 +1,1 @@
+"""Builds a release from source. Start reading at run.py."""

@@ -1,0 +1,56 @@
+"""Turns a failed program on a host into an error that names the cause. Saves the full output to a file."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+from bulkhead.cluster.connections import Result
+from bulkhead.config.inventory import Host, store_of
+from bulkhead.config.private_file import replace_private
+from bulkhead.errors import HostError, escaped
+from bulkhead.node.cause import Cause, find_cause
+from bulkhead.operations.releases.store.local import newest_only
+
+OWN = re.compile(r"(?:build-)?release: ")  # starts the program's own messages, not the application's
+HINT = re.compile(r"  (?=\S)")  # starts its hint, which follows the message and the further indented output
+FAILURES = "failures"  # in the release store
+KEPT_FILES = 20
+SHORT_LINES = 3  # output up to this length is shown unchanged
+
+
+def failure(host: Host, what: str, answer: Result, *, action: str, hint: str = "") -> HostError:
+    """Returns the error for `what`, such as "the build failed". `action` is part of the file's name."""
+    errors, output = answer.stderr.strip("\n"), answer.stdout.strip("\n")
+    lines = (errors or output or "it printed nothing").splitlines()
+    cause = OWN.sub("", "\n".join(lines), count=1) if len(lines) <= SHORT_LINES else str(cause_of(lines))
+    everything = f"{output}\n{errors}\n".lstrip("\n")
+    if everything.count("\n") > SHORT_LINES and (file := _keep(host, action, everything)):
+        cause += f"\n  Full output: {file}"
+    return HostError(host.name, f"{what}: {cause}", hint=hint)
+
+
+def cause_of(lines: Sequence[str]) -> Cause:
+    """Returns the cause in a program's output, or else the program's own last message."""
+    own = [number for number, line in enumerate(lines) if OWN.match(line)]
+    last = own[-1] if own else len(lines) - 1
+    hint = " ".join(line.strip() for line in lines[last + 1 :] if HINT.match(line))
+    cause = find_cause("\n".join(lines)) or Cause(OWN.sub("", lines[last]).strip())
+    return Cause(cause.what, cause.fix or hint)
+
+
+def _keep(host: Host, action: str, output: str) -> Path | None:
+    """Saves the output and returns its file, or None if writing fails. The output may contain a secret, so
+    only the owner can read the file."""
+    folder = store_of(host) / FAILURES
+    stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+    file = folder / f"{stamp}-{host.name}-{action}.txt"
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        replace_private(file, escaped(output))
+        newest_only(folder, "*.txt", KEPT_FILES)
+    except OSError:
+        return None
+    return file

@@ -1,0 +1,1 @@
+"""Stores releases, and distributes them to the hosts."""

@@ -1,0 +1,68 @@
+"""Base classes through which operations reach their hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Protocol
+
+from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections, ssh_command
+from bulkhead.cluster.lock import Actions
+from bulkhead.config.inventory import Host, Inventory
+from bulkhead.operations.skeleton.machine import Machines, send_reboot
+from bulkhead.status import facts
+from bulkhead.status.host_facts import HostFacts
+
+
+class Hosts(Machines, Protocol):
+    """The interface of Facade, for operations whose tests have a fake."""
+
+    def inspect(self) -> Mapping[str, HostFacts]: ...
+
+    def command(self, host: str, command: str) -> str: ...
+
+
+class Remote:
+    """Hosts of an inventory, over SSH: the given ones, or else those of `group`, or else all."""
+
+    group = ""
+
+    def __init__(
+        self,
+        inventory: Inventory,
+        connections: Connections,
+        actions: Actions,
+        hosts: Iterable[Host] | None = None,
+    ) -> None:
+        if hosts is None:
+            hosts = inventory.hosts(self.group) if self.group else inventory.everyone.values()
+        self._inventory = inventory
+        self._connections = connections
+        self._actions = actions
+        self._hosts = {host.name: host for host in hosts}
+
+    def _nodes(self) -> dict[str, HostFacts]:
+        return facts.probe_hosts(self._inventory, self._connections, list(self._hosts.values()), patient=True)
+
+    def _read(self, host: str, command: str, seconds: float = COMMAND_TIMEOUT_SECONDS) -> str:
+        """The output of a read-only command, which needs no lock."""
+        return self._connections.run(self._hosts[host], command, timeout_seconds=seconds).stdout
+
+    def work(self, host: str, command: str, seconds: float) -> str:
+        """Runs a command as root under the lock, and returns its output."""
+        return self._actions.run(self._hosts[host], command, timeout_seconds=seconds).stdout
+
+    def reboot(self, host: str) -> None:
+        """Starts a reboot, and returns before the host goes down."""
+        send_reboot(self._inventory, self._actions, self._hosts[host])
+
+    def command(self, host: str, command: str) -> str:
+        """The command line with which an operator runs the command on the host."""
+        return f"{ssh_command(self._hosts.get(host) or self._inventory.host(host))} {command}"
+
+
+class Facade(Remote):
+    """For operations that depend on the facts of `status`. Others derive from Remote."""
+
+    def inspect(self) -> Mapping[str, HostFacts]:
+        """The current facts of every host."""
+        return self._nodes()

@@ -1,0 +1,147 @@
+"""Ansible's playbooks, run from the operator's project."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from bulkhead.cluster import fencing, recording
+from bulkhead.cluster.connections import Connections
+from bulkhead.config.inventory import Inventory, check_files
+from bulkhead.config.places import FILES, ansible_environment, project
+from bulkhead.errors import CancelledError, FailedError, SettingsError
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.terminal import signals
+
+PLAYBOOKS = FILES / "playbooks"
+UPDATE_FIREWALLS = {"firewall_update_only": True}
+STOP_SECONDS = 20  # for Ansible to stop its workers
+
+
+def check() -> None:
+    check_files(groups="all")
+    if _play("preflight", progress=True) != 0:
+        check_files()  # not before: Ansible ignores files of groups that do not exist
+        raise SettingsError("The inventory has problems, listed above. No host was contacted.")
+
+
+def apply(
+    operation: Operation,
+    connections: Connections,
+    playbook: str,
+    arguments: Sequence[str] = (),
+    variables: Mapping[str, Any] | None = None,
+    **details: Any,
+) -> None:
+    """Runs a playbook under the lock, if etcd is available, and records that in the ledger."""
+    with operation.locked(connections, if_possible=True), operation.record(**details):
+        play(operation, connections, playbook, arguments, variables)
+
+
+def play(
+    operation: Operation,
+    connections: Connections,
+    playbook: str,
+    arguments: Sequence[str] = (),
+    variables: Mapping[str, Any] | None = None,
+) -> None:
+    """Runs a playbook as a step of an operation that holds the lock."""
+    known = fencing_variables(operation.inventory, connections)
+    try:
+        if is_partial(playbook, arguments) and has_firewall(operation.inventory):
+            run_playbook("firewall", [], UPDATE_FIREWALLS, again=operation.name)
+        run_playbook(playbook, arguments, {**known, **(variables or {})}, again=operation.name)
+    finally:
+        fencing.forget(connections)
+
+
+def fencing_variables(inventory: Inventory, connections: Connections) -> dict[str, Any]:
+    """With --limit, a play cannot read the record from the database hosts itself."""
+    fence = fencing.current(inventory, connections)
+    return {"fencing_record": fence.data()} if fence.serial else {}
+
+
+def is_partial(playbook: str, arguments: Sequence[str]) -> bool:
+    """Whether a run leaves out firewalls that may have to admit one of its hosts or ports."""
+    return playbook != "firewall" and (playbook != "site" or "--limit" in arguments)
+
+
+def has_firewall(inventory: Inventory) -> bool:
+    return any(host.variables.get("firewall_enabled") for host in inventory.everyone.values())
+
+
+def run_playbook(
+    name: str,
+    arguments: Sequence[str],
+    variables: Mapping[str, Any],
+    *,
+    again: str,
+    progress: bool = True,
+    record_in: Path | None = None,
+) -> None:
+    """Raises FailedError if a host fails. `again` is the command to repeat then, without `bulkhead`."""
+    extra = ["--extra-vars", json.dumps(variables)] if variables else []
+    try:
+        code = _play(name, *arguments, *extra, progress=progress, record_in=record_in)
+    except CancelledError:
+        raise CancelledError(
+            f"Stopped (Ctrl-C). Hosts may be partly converged: `bulkhead {again}` resumes."
+        ) from None
+    if code:
+        raise FailedError(
+            "The converge failed on some hosts: see above.",
+            hint=f"Fix the cause, then run `bulkhead {again}` again.",
+        )
+
+
+def _play(name: str, *arguments: str, progress: bool, record_in: Path | None = None) -> int:
+    """The exit code of ansible-playbook. `progress`: one line for each play instead of all tasks."""
+    environment = ansible_environment() | {recording.VARIABLE: str(record_in or "")}
+    if progress:
+        environment.setdefault("ANSIBLE_STDOUT_CALLBACK", "bulkhead_progress")
+    # Optional groups may be missing. Preflight checks the required ones, and `converge` checks --limit.
+    environment.setdefault("ANSIBLE_HOST_PATTERN_MISMATCH", "ignore")
+    program = Path(sys.executable).parent / "ansible-playbook"
+    command = [str(program), str(PLAYBOOKS / f"{name}.yml"), *arguments]
+    ansible = subprocess.Popen(command, cwd=project(), env=environment)
+    try:
+        return ansible.wait()
+    except KeyboardInterrupt:
+        with signals.undisturbed():
+            _stop(ansible)
+        raise CancelledError("Stopped (Ctrl-C).") from None
+
+
+def _stop(ansible: subprocess.Popen[bytes]) -> None:
+    """Stops Ansible and its workers, which must not continue after the lock is released.
+
+    SIGTERM reaches only this process, and Ansible does not pass a signal on to a worker that is just
+    starting.
+    """
+    ansible.send_signal(signal.SIGSTOP)  # so that it starts no more
+    children = _children_of(ansible.pid) if ansible.poll() is None else []
+    ansible.send_signal(signal.SIGTERM)
+    ansible.send_signal(signal.SIGCONT)
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        ansible.wait(STOP_SECONDS)
+    ansible.kill()
+    ansible.wait()
+    for child in children:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(child, signal.SIGKILL)
+
+
+def _children_of(parent: int) -> list[int]:
+    children = []
+    for status in Path("/proc").glob("[0-9]*/status"):
+        with contextlib.suppress(OSError):  # it has exited
+            if f"\nPPid:\t{parent}\n" in status.read_text(errors="replace"):
+                children.append(int(status.parent.name))
+    return children

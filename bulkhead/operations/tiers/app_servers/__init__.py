@@ -1,0 +1,1 @@
+"""Application servers: their pools and drains."""

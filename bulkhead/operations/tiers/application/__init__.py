@@ -1,0 +1,1 @@
+"""What application servers and worker hosts share: they run releases."""

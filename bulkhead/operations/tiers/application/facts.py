@@ -1,0 +1,217 @@
+"""Gathers the hosts' releases and the servers' states in HAProxy, and checks that a deploy may start."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.waiting import poll_until
+from bulkhead.config.application import Application
+from bulkhead.config.background import needs_workers, services_of
+from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.problem import listed
+from bulkhead.errors import CommandError, Error, HostError, RefusedError
+from bulkhead.operations.releases.manifest import ARCHIVES, PROGRAM
+from bulkhead.operations.tiers.app_servers.pools import (
+    Balancers,
+    Mark,
+    ServerPool,
+    ask_balancers,
+    disagreements,
+    drained_in,
+    pools_of,
+    serving,
+)
+from bulkhead.operations.tiers.application.hosts import AppNode, Target
+
+SETTLE_SECONDS = 15.0
+POLL_SECONDS = 1.0
+# Free space that must remain beside the archive and its unpacked files.
+SPARE_BYTES = 100_000_000
+
+
+@dataclass(frozen=True)
+class DeployFacts:
+    nodes: Mapping[str, AppNode]
+    lost: Mapping[str, str]  # unreachable hosts, with the reason
+    balancers: Balancers
+    silent: Mapping[str, str]  # unreachable load balancers, with the reason
+    drained: frozenset[Mark]  # on any load balancer
+
+
+def application_hosts(inventory: Inventory, application: Application) -> tuple[list[Host], list[Host]]:
+    """Returns the application servers, and the worker hosts if the application has background work."""
+    servers = inventory.hosts("app_servers")
+    workers = inventory.hosts("workers") if needs_workers(application.model_dump()) else []
+    if not servers:
+        raise RefusedError(
+            f"The inventory has no application server ({inventory.sources}).",
+            hint="Add at least one host to the group `app_servers`.",
+        )
+    return servers, workers
+
+
+def gather(inventory: Inventory, connections: Connections, application: Application) -> DeployFacts:
+    servers, workers = application_hosts(inventory, application)
+    hosts = [*workers, *(host for host in servers if host not in workers)]
+    listings = connections.map_hosts(hosts, lambda host: listing(connections, host))
+    balancers, silent = ask_balancers(inventory, connections)
+    nodes: dict[str, AppNode] = {}
+    lost: dict[str, str] = {}
+    for host in hosts:
+        result = listings[host.name]
+        if isinstance(result, Error):
+            lost[host.name] = result.reason
+        else:
+            nodes[host.name] = node_of(host.name, result, application, host in servers, host in workers)
+    return DeployFacts(nodes, lost, balancers, silent, drained_in(balancers, pools_of(application)))
+
+
+def listing(connections: Connections, host: Host) -> Mapping[str, Any]:
+    """Returns the host's releases and services, from its release program."""
+    try:
+        releases: Mapping[str, Any] = PROGRAM.json(connections, host, "list")
+    except CommandError as error:
+        raise HostError(
+            host.name,
+            f"its releases cannot be listed: {error.reason}",
+            hint="Converge it first: bulkhead converge",
+        ) from None
+    return releases
+
+
+def node_of(
+    name: str, listing: Mapping[str, Any], application: Application, has_pools: bool, has_queues: bool
+) -> AppNode:
+    current = listing["current"]
+    drained = listing.get("drained") is not None
+    background = services_of(application.model_dump())
+    services: dict[str, set[str]] = {
+        "pools": set(application.http_pools) if has_pools else set(),
+        "ssh": set(application.ssh_pools) if has_pools else set(),
+        **{kind: set(names) if has_queues else set() for kind, names in background.items()},
+    }
+
+    def is_consistent(kind: str, state: Mapping[str, Any]) -> bool:
+        stopped = drained and kind in background
+        running = {} if stopped else {str(current): "active/running"}
+        return bool(state["running"] == running and state["enabled"] == [current])
+
+    return AppNode(
+        host=name,
+        current=current,
+        previous=listing["previous"],
+        sha256={release: record["sha256"] for release, record in listing["releases"].items() if record},
+        consistent=all(
+            set(listing.get(kind, {})) == names
+            and all(is_consistent(kind, state) for state in listing.get(kind, {}).values())
+            for kind, names in services.items()
+        ),
+        has_pools=has_pools,
+        has_queues=has_queues,
+        has_beat=bool(services["beat"]),
+        has_singles=bool(services["singles"]),
+        workers_drained=drained,
+        free_bytes=listing.get("free_bytes"),
+        archive_free_bytes=listing.get("archive_free_bytes"),
+        settings=listing.get("settings", {}).get("running"),
+        description=listing.get("description", {}),
+        packages=frozenset(
+            record["packages"] for record in listing["releases"].values() if record and record.get("packages")
+        ),
+    )
+
+
+def settled(inventory: Inventory, connections: Connections, application: Application) -> DeployFacts:
+    """Returns the facts once the load balancers agree. Their health checks differ briefly after a change."""
+    return poll_until(
+        lambda: gather(inventory, connections, application),
+        lambda facts: not disagreements(pools_of(application), facts.balancers),
+        seconds=SETTLE_SECONDS,
+        poll_seconds=POLL_SECONDS,
+    )
+
+
+def require_sound(
+    facts: DeployFacts,
+    target: Target,
+    pools: Sequence[ServerPool],
+    *,
+    max_failed: int,
+    has_balancers: bool,
+    repairs: bool,
+    marked: frozenset[str],
+    application: str = "",
+    on: Callable[[str, str], str] = "ssh {} {}".format,
+) -> None:
+    """Raises RefusedError if a precondition of the deploy fails.
+
+    `repairs`: the operation may start on an unhealthy cluster. `marked`: hosts that an interrupted operation
+    left drained. `on`: formats a command to run on a host.
+    """
+    _require_nodes(facts, max_failed)
+    _require_space(facts, target, f"/srv/{application}", on)
+    if not has_balancers:
+        return
+    if not facts.balancers:
+        raise RefusedError(
+            f"No load balancer responds ({listed(facts.silent)}), so no server can be drained.",
+            hint="Restore one first. For details, run: bulkhead status",
+        )
+    if repairs or all(node.current is None for node in facts.nodes.values()):
+        return
+    differing = [line for line in disagreements(pools, facts.balancers) if line.split()[0] not in marked]
+    if differing:
+        raise RefusedError(
+            "The load balancers disagree about these servers:" + "".join(f"\n  {line}" for line in differing),
+            hint="For the fix, run: bulkhead status",
+        )
+    for pool in pools:
+        up = serving(pool, facts.balancers)
+        # An empty pool is no reason to refuse: this deploy may repair it.
+        if up and len(up | (marked & set(facts.nodes))) < pool.min_healthy:
+            out_of_service = sorted({node.host for node in facts.nodes.values() if node.has_pools} - up)
+            raise RefusedError(
+                f"Pool {pool.name} needs {pool.min_healthy} servers (min_healthy), but has {len(up)}. "
+                f"Out of service: {listed(out_of_service)}.",
+                hint="To see why, run `bulkhead status`. To undo a drain, run: bulkhead undrain HOST",
+            )
+
+
+def _require_nodes(facts: DeployFacts, max_failed: int) -> None:
+    reasons = "".join(f"\n  {host}: {reason}" for host, reason in facts.lost.items())
+    if not facts.nodes:
+        raise RefusedError(
+            f"No application server or worker host is reachable:{reasons}", hint="Run: bulkhead status"
+        )
+    if len(facts.lost) > max_failed:
+        raise RefusedError(
+            f"{len(facts.lost)} of {len(facts.lost) + len(facts.nodes)} hosts are unreachable:{reasons}",
+            hint=f"Restore them (see `bulkhead status`), or skip them: --max-failed {len(facts.lost)}",
+        )
+
+
+def _require_space(facts: DeployFacts, target: Target, directory: str, on: Callable[[str, str], str]) -> None:
+    for node in facts.nodes.values():
+        if target.id in node.sha256 or node.free_bytes is None:
+            continue
+        needed = target.unpacked_bytes + SPARE_BYTES
+        if node.archive_free_bytes is None:
+            needed += target.bytes
+        elif node.archive_free_bytes < target.bytes + SPARE_BYTES:
+            raise RefusedError(
+                f"{node.host} has {node.archive_free_bytes / 1e6:.0f} MB free in {ARCHIVES}, and the archive "
+                f"of release {target.id} needs {(target.bytes + SPARE_BYTES) / 1e6:.0f} MB there.",
+                hint=f"Free some space. To check it: {on(node.host, f'df -h {ARCHIVES}')}",
+            )
+        if node.free_bytes < needed:
+            removable = set(node.sha256) - {node.current, node.previous}
+            prune = f"Remove old releases: {on(node.host, f'sudo {PROGRAM} prune --keep 2')}"
+            free_space = f"Free some space. To check it: {on(node.host, f'df -h {directory}')}"
+            raise RefusedError(
+                f"{node.host} has {node.free_bytes / 1e6:.0f} MB free in {directory}, and release "
+                f"{target.id} needs {needed / 1e6:.0f} MB there.",
+                hint=prune if removable else free_space,
+            )

@@ -1,0 +1,1 @@
+"""Brokers: drains and membership."""

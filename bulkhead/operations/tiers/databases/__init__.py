@@ -1,0 +1,1 @@
+"""Database hosts: switchovers, membership and restores."""

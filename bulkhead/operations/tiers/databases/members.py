@@ -1,0 +1,153 @@
+"""Queries the members of the PostgreSQL cluster, and runs commands on them."""
+
+from __future__ import annotations
+
+import shlex
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import Future
+from contextlib import AbstractContextManager, contextmanager
+from typing import Protocol
+
+from bulkhead.cluster import patroni
+from bulkhead.cluster.programs import Probe
+from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.problem import listed
+from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.operations.skeleton.facade import Facade, Hosts
+from bulkhead.operations.tiers.load_balancers.hold import Redirect, clients_held
+from bulkhead.status.host_facts import HostFacts
+
+STATUS = "See the problem: bulkhead status"
+# Patroni repoints the other standbys to a new primary only after 2 s, and commits wait for one of them. This
+# Bash script makes the same change at once. It skips a file that Patroni has started to write.
+FOLLOW = """set -e; umask 077
+cd "$(sed -n 's/^  data_dir: //p' /etc/patroni/config.yml)"
+change() {
+    text=$(<"$1")
+    case $text in *"$2"*) printf '%s\\n' "${text/"$2"/"$3"}" >"$1.new" && mv "$1.new" "$1" ;; esac
+}
+change ~postgres/.pgpass.patroni "$1:" "$2:"
+change postgresql.conf " host=$1 " " host=$2 "
+kill -HUP "$(head -n 1 postmaster.pid)"
+"""
+FOLLOW_SECONDS = 2.0
+# For running requests before a switchover. New ones wait meanwhile, so one long poll must not cost more.
+DRAIN_SECONDS = 5.0
+
+
+class Members(Hosts, Protocol):
+    """The members that an operation works on. Tests have a fake."""
+
+    def clients_held(self) -> AbstractContextManager[Redirect]: ...
+
+    def switch(self, leader: str, candidate: str, seconds: float) -> str: ...
+
+    def follow(self, old: str, new: str) -> None: ...
+
+
+class RealMembers(Facade):
+    """The members of an inventory, over SSH."""
+
+    group = "databases"
+
+    def clients_held(self) -> AbstractContextManager[Redirect]:
+        return clients_held(self._inventory, self._connections, drain_seconds=DRAIN_SECONDS)
+
+    def switch(self, leader: str, candidate: str, seconds: float) -> str:
+        """Switches over. Returns why the candidate did not become the primary, or "" if it did."""
+        probe = Probe("switchover", "cd / && sudo -u postgres python3 -")
+        result = probe.run(self._actions, self._hosts[leader], candidate, f"{seconds:g}", seconds=2 * seconds)
+        return result.stdout.strip()
+
+    def follow(self, old: str, new: str) -> None:
+        """Repoints the other standbys to the new primary. If that fails, Patroni does it."""
+        with self.prepare_follow(old, new, FOLLOW_SECONDS) as follow:
+            follow()
+
+    @contextmanager
+    def prepare_follow(self, old: str, new: str, seconds: float) -> Iterator[Callable[[], None]]:
+        """Starts the commands of follow() in advance, so that clients do not wait for SSH and sudo. They
+        change nothing unless the yielded function is called within `seconds`."""
+        addresses = [self._hosts[name].node_address for name in (old, new)]
+        script = f"read -r _ || exit 0\n{FOLLOW}"
+        command = shlex.join(["runuser", "-u", "postgres", "--", "bash", "-c", script, "follow", *addresses])
+        trigger: Future[str] = Future()
+
+        def repoint(host: Host) -> None:
+            self._actions.run(host, command, input=trigger, timeout_seconds=seconds)
+
+        standbys = [host for name, host in self._hosts.items() if name not in (old, new)]
+        thread = threading.Thread(target=self._connections.map_hosts, args=(standbys, repoint), daemon=True)
+        thread.start()
+        try:
+            yield lambda: trigger.set_result("\n")
+        finally:
+            if not trigger.done():
+                trigger.set_result("")
+            thread.join(FOLLOW_SECONDS)
+
+
+def require(inventory: Inventory, host: str | None) -> None:
+    """Refuses an inventory without databases, and a host that is not a database host."""
+    names = [database.name for database in inventory.hosts("databases")]
+    if not names:
+        raise RefusedError(
+            f"The inventory has no databases ({inventory.sources}).",
+            hint="To add them, see docs/databases.md.",
+        )
+    if host is not None and host not in names:
+        raise SettingsError(f"{host!r} is not a database host.", hint=f"Database hosts: {listed(names)}.")
+
+
+def cluster_of(nodes: Mapping[str, HostFacts], members: Members) -> patroni.PostgresCluster:
+    """The cluster as its primary sees it. Raises RefusedError unless there is exactly one primary, and while
+    Patroni is paused."""
+    primaries = [node for node in nodes.values() if node.patroni and node.patroni.writable]
+    if len(primaries) != 1 or primaries[0].patroni is None:
+        count = "no primary" if not primaries else f"{len(primaries)} primaries"
+        raise RefusedError(f"PostgreSQL has {count}.", hint=STATUS)
+    cluster = primaries[0].patroni.cluster
+    if cluster.paused:
+        raise RefusedError(
+            "Patroni is paused, so it does not manage PostgreSQL.",
+            hint=f"Resume it: {members.command(primaries[0].host, 'sudo patronictl resume --wait')}",
+        )
+    if cluster.leader is None or cluster.leader.name != primaries[0].host:
+        raise RefusedError("The members do not agree on the primary yet.", hint=STATUS)
+    return cluster
+
+
+def why_ineligible(name: str, nodes: Mapping[str, HostFacts], cluster: patroni.PostgresCluster) -> str:
+    """Why this standby may lack commits or cannot be promoted; empty if it is eligible."""
+    node = nodes.get(name)
+    if node is None or node.unreachable is not None:
+        return f"{name} is unreachable"
+    if node.patroni is None:
+        return f"Patroni does not respond on {name}"
+    member = next((replica for replica in cluster.replicas if replica.name == name), None)
+    if member is None:
+        return f"{name} is not in the cluster"
+    if not member.healthy:
+        return f"{name} is not streaming ({member.state})"
+    if not member.synchronous:
+        return f"{name} is not a synchronous standby yet"
+    return ""
+
+
+def require_healthy(nodes: Mapping[str, HostFacts], members: Members) -> patroni.PostgresCluster:
+    """Returns the cluster if every standby can be promoted and every etcd member is healthy. Otherwise raises
+    RefusedError, because losing one more host would stop writes or lose commits."""
+    cluster = cluster_of(nodes, members)
+    primary = cluster.leader
+    assert primary is not None
+    reasons = [why_ineligible(name, nodes, cluster) for name in nodes if name != primary.name]
+    reasons += [f"etcd is not healthy on {name}" for name in nodes if not _has_etcd(nodes[name])]
+    problems = [reason for reason in reasons if reason]
+    if problems:
+        raise RefusedError(f"The database cluster cannot spare a member: {'; '.join(problems)}.", hint=STATUS)
+    return cluster
+
+
+def _has_etcd(node: HostFacts) -> bool:
+    return node.etcd is not None and node.etcd.healthy

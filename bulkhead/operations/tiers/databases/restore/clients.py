@@ -1,0 +1,121 @@
+"""What a restore means for the application: its migrations, its cache, its logins and its release."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
+
+from bulkhead.cluster.connections import Connections, Result
+from bulkhead.cluster.history import ROLLOUTS, Entry
+from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.patroni import PSQL
+from bulkhead.cluster.programs import Program
+from bulkhead.cluster.waiting import poll_until
+from bulkhead.config.inventory import Host, Inventory
+from bulkhead.errors import Error, FailedError
+from bulkhead.node import probes
+from bulkhead.node.databases.login import require_database
+from bulkhead.operations.releases.migrations import RAN, that_ran
+from bulkhead.operations.releases.store import live_release
+from bulkhead.status import facts
+
+APPLIED = """\
+SELECT app || '.' || name FROM django_migrations WHERE applied > to_timestamp({at}) ORDER BY applied, id"""
+FLUSH = Program("valkey-member") + " call {} ASYNC"
+SECONDS = 20.0
+# Load balancers find the new primary within seconds.
+LOGIN_SECONDS = 60.0
+NOT_CONVERGED = 66  # exit code on a host without the application's settings
+
+
+def migrations_since(
+    inventory: Inventory, connections: Connections, host: str, at: float, past: Sequence[Sequence[Entry]]
+) -> list[str]:
+    """The migrations since `at`: from Django's table, which includes those run outside a deploy, or else from
+    the ledger."""
+    command = f"{PSQL} {shlex.quote(str(inventory.application.get('name', '')))}"
+    try:
+        query = APPLIED.format(at=at)
+        result = connections.run(inventory.host(host), command, input=query, timeout_seconds=SECONDS)
+    except Error:
+        return migrations_in(past, at)
+    return result.stdout.splitlines()
+
+
+def migrations_in(past: Sequence[Sequence[Entry]], at: float) -> list[str]:
+    since = f"{datetime.fromtimestamp(at, UTC):%Y-%m-%dT%H:%M:%SZ}"
+    return [
+        line.removeprefix(RAN).partition("...")[0]
+        if line.startswith(RAN)
+        else f"those of {entries[0]['release']}"
+        for entries in past
+        for entry in entries
+        if entry["event"] == "migrated" and entry["at"] > since
+        for line in _lines(str(entry["said"]))
+    ]
+
+
+def _lines(output: str) -> list[str]:
+    """One line for each of Django's migrations, or one for all of another program."""
+    lines = that_ran(output)
+    return lines if all(line.startswith(RAN) for line in lines) else lines[:1]
+
+
+def clear_cache(inventory: Inventory, connections: Connections, actions: Actions) -> bool:
+    """Returns whether the cache's primary was flushed. Replicas refuse the command, and follow the
+    primary."""
+    # Queued jobs are kept, like those in the brokers.
+    flush = FLUSH.format("FLUSHDB" if inventory.application.get("job_queue") else "FLUSHALL")
+    results = connections.map_hosts(
+        inventory.hosts("caches"), lambda host: actions.run(host, flush, timeout_seconds=SECONDS)
+    )
+    return any(isinstance(result, Result) for result in results.values())
+
+
+def log_in(inventory: Inventory, connections: Connections) -> str:
+    """Logs in to the primary with the application's own settings, on its servers.
+
+    Returns a host that succeeded, or "" if none is set up. Raises FailedError if any login fails.
+    """
+    settings = f"/etc/{inventory.application.get('name', '')}/environment"
+    program = f"{probes.importing(require_database)}\n\nrequire_database({settings!r})\n"
+    command = f"test -e {shlex.quote(settings)} || exit {NOT_CONVERGED}; python3 -IS -"
+
+    def attempt(host: Host) -> Result:
+        return connections.run(host, command, input=program, timeout_seconds=SECONDS, check=False)
+
+    def reasons() -> dict[str, str]:
+        """Why each reachable host cannot log in; empty if it can."""
+        results = connections.map_hosts(inventory.hosts("app_servers"), attempt)
+        return {
+            name: result.stderr.strip().rpartition("\n")[2] or "no reason" if result.code else ""
+            for name, result in results.items()
+            if isinstance(result, Result) and result.code != NOT_CONVERGED
+        }
+
+    last = poll_until(
+        reasons, lambda by_host: not any(by_host.values()), seconds=LOGIN_SECONDS, poll_seconds=1.0
+    )
+    for name, reason in last.items():
+        if reason:
+            raise FailedError(
+                f"{name} cannot log in to the database: {reason}.",
+                hint="Check the load balancers and the logins: bulkhead status",
+            )
+    return next(iter(last), "")
+
+
+def record_release(
+    inventory: Inventory,
+    connections: Connections,
+    past: Sequence[Sequence[Entry]],
+    say: Callable[[str], None],
+) -> None:
+    """Records the running release, because the restored database may name an earlier one."""
+    servers = facts.probe_hosts(inventory, connections, inventory.hosts("app_servers"), patient=True).values()
+    release = next((node.release.current for node in servers if node.release and node.release.current), None)
+    if release is not None:
+        rollouts = (entries[0] for entries in past if entries[0]["operation"] in ROLLOUTS)
+        commits = (str(entry.get("commit", "")) for entry in rollouts if entry.get("release") == release)
+        live_release.record(inventory, connections, release, say, max(commits, default=""))

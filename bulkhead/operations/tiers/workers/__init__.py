@@ -1,0 +1,1 @@
+"""Worker hosts: their queues, processes and drains."""

@@ -1,0 +1,85 @@
+"""Points the overlay at the cluster's database, and maps the variables that the project's settings read."""
+
+from __future__ import annotations
+
+import ast
+import re
+from typing import NamedTuple
+
+from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.projects.inspection.description import Description, Line
+from bulkhead.projects.inspection.environment import constant
+from bulkhead.projects.inspection.settings import Settings, Statement
+
+_FIELDS = ("HOST", "PORT", "NAME", "USER", "PASSWORD")
+_URL = re.compile(r"(?!.*(REPLICA|READ|SLAVE|TEST)).*(URL|URI|DSN)")
+
+# Settings that know only the older name of the scheme, as Heroku writes it.
+_SHORT = re.compile(r"\.startswith\('postgres:")
+_SHORTENED = 'os.environ["DATABASE_URL"] = os.environ["DATABASE_URL"].replace("postgresql:", "postgres:", 1)'
+_DATABASE = """\
+_database = globals().setdefault("DATABASES", {{}}).get("default") or {{}}
+if "postg" not in _database.get("ENGINE", ""):
+    _database = {{**_database, "ENGINE": "{engine}", "OPTIONS": {{}}}}
+_options = _database.get("OPTIONS") or {{}}
+_tls = {{name: os.environ[f"DATABASE_{{name.upper()}}"] for name in ("sslmode", "sslrootcert")}}
+DATABASES["default"] = {{
+    **_database,
+    **{{name: os.environ[f"DATABASE_{{name}}"] for name in ("HOST", "PORT", "NAME", "USER", "PASSWORD")}},
+    "OPTIONS": _options | _tls,
+    "CONN_MAX_AGE": {age},
+    "CONN_HEALTH_CHECKS": True,
+}}
+if "DATABASE_POOLING" in os.environ:
+    DATABASES["default"]["DISABLE_SERVER_SIDE_CURSORS"] = True
+"""
+
+
+class Connection(NamedTuple):
+    """Released with 0.2.0, and kept for code that imports it."""
+
+    aliases: dict[str, str]
+    engine: dict[str, str]
+    at: Statement
+
+
+def decide(settings: Settings, description: Description) -> None:
+    if any(_SHORT.search(ast.unparse(statement.value)) for statement in settings.statements):
+        description.preparations.append(_SHORTENED)
+    engine = (
+        "django.contrib.gis.db.backends.postgis" if is_spatial(settings) else "django.db.backends.postgresql"
+    )
+    # Django's connections belong to threads, and under ASGI each request has a new one.
+    age = "0" if "asgi" in description.application else '0 if _options.get("pool") else 300'
+    description.state(_DATABASE.format(engine=engine, age=age))
+    _aliases(settings, description)
+    if not any("DATABASE_STANDBY_PORT" in ast.unparse(statement.value) for statement in settings.statements):
+        description.application["hold_reads"] = Line(True, "during a database failover")
+    for statement in settings.current("DATABASES"):
+        if isinstance(statement.value, ast.Dict):
+            for alias in map(constant, statement.value.keys):
+                if isinstance(alias, str) and alias != "default":
+                    description.remark(
+                        f"The cluster has one database. Set or remove DATABASES[{alias!r}] in the overlay."
+                    )
+
+
+def is_spatial(settings: Settings) -> bool:
+    texts = settings.texts("DATABASES") | settings.texts("INSTALLED_APPS")
+    return any(re.search(r"contrib\.gis\.db|postgis", text) for text in texts)
+
+
+def _aliases(settings: Settings, description: Description) -> None:
+    """Adds an alias for each variable that is the URL or one field. The settings may not load without it."""
+    sources: dict[str, str] = {}
+    for part in settings.parts_of("DATABASES"):
+        if (variable := settings.read(part)) and _URL.fullmatch(variable.name):
+            sources.setdefault("DATABASE_URL", variable.name)
+        elif isinstance(part.node, ast.Dict):
+            for key, value in zip(map(constant, part.node.keys), part.node.values, strict=True):
+                variable = settings.direct(value, part.statement) if key in _FIELDS else None
+                if variable and variable.is_required:
+                    sources.setdefault(f"DATABASE_{key}", variable.name)
+    for source, name in sources.items():
+        if name not in PROVIDED:
+            description.aliases[name] = Line(source)

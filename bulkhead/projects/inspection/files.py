@@ -1,0 +1,112 @@
+"""Static files, uploads, and other directories that the application writes to."""
+
+from __future__ import annotations
+
+import ast
+import os
+import re
+from pathlib import PurePosixPath
+
+from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.config.filers import path_of
+from bulkhead.projects.inspection.description import Description, Line
+from bulkhead.projects.inspection.paths import directories_of, directory
+from bulkhead.projects.inspection.settings import Settings
+
+# Files that an application writes to while it runs.
+_WRITTEN = (".sqlite3", ".sqlite", ".db", ".log")
+_PLAIN = re.compile(r"[\w.~/-]+", re.ASCII)
+UPLOADS = "uploads"
+VOLUMES = "inventories/shared/group_vars/all/volumes.yml"
+VOLUMES_TEXT = f"""\
+---
+# All application servers and workers share it. Outside of the lab, mount it at {path_of(UPLOADS)}
+# on each of them, unless the environment has a bucket or only one host (docs/files.md).
+volumes:
+  - {{id: {UPLOADS}, quota_gigabytes: 1000, state: active}}
+"""
+_BUCKET = """\
+if "UPLOADS_S3_OPTIONS" in os.environ:  # the environment has a bucket (uploads_s3)
+    import json
+
+    import django
+
+    # Before Django 5.1, these settings replace STORAGES and conflict with it. Later versions ignore them.
+    globals().pop("DEFAULT_FILE_STORAGE", None)
+    _static = globals().pop("STATICFILES_STORAGE", None) if django.VERSION < (5, 1) else None
+    STORAGES = {
+        "staticfiles": {"BACKEND": _static or "django.contrib.staticfiles.storage.StaticFilesStorage"},
+        **globals().get("STORAGES", {}),
+        "default": {
+            "BACKEND": "storages.backends.s3.S3Storage",
+            "OPTIONS": json.loads(os.environ["UPLOADS_S3_OPTIONS"]),
+        },
+    }
+"""
+# Libraries for protected downloads: their directory, their setting for X-Accel-Redirect, and its default.
+_PROTECTED = (
+    ("SENDFILE_ROOT", "SENDFILE_URL", "/protected/"),
+    ("PRIVATE_STORAGE_ROOT", "PRIVATE_STORAGE_INTERNAL_URL", "/private-x-accel-redirect/"),
+)
+
+
+def static(settings: Settings, description: Description) -> None:
+    """The overlay sets both settings, so that they cannot differ from the description."""
+    layout = settings.layout
+    if not settings.has_app("django.contrib.staticfiles") and not settings.current("STATIC_ROOT"):
+        return
+    path = directory(settings, "STATIC_ROOT")
+    if path is None or not _PLAIN.fullmatch(str(path)):
+        is_source = any("staticfiles" in text for text in settings.texts("STATICFILES_DIRS"))
+        is_taken = is_source or layout.tree.below(layout.base / "staticfiles", "*")
+        path = PurePosixPath("collected_static" if is_taken else "staticfiles")
+    relative = os.path.relpath(layout.base / path, layout.home)
+    description.managed["STATIC_ROOT"] = f'os.path.normpath(os.path.join(_ROOT, "{relative}"))'
+    configured = settings.value("STATIC_URL")
+    url = _url(configured, "/static/")
+    if isinstance(configured, str) and "//" in configured:
+        description.remark(f"The cluster serves the static files at {url} instead of {configured}.")
+    description.managed["STATIC_URL"] = f'"{url}"'
+    description.application["static"] = Line({"url": url, "directory": str(path)})
+
+
+def uploads(settings: Settings, description: Description) -> None:
+    """All servers share a volume, or the environment's bucket. Uploads are never published."""
+    layout = settings.layout
+    migrations = map(layout.tree.text, layout.tree.below(layout.base, "migrations/*.py"))
+    has_files = any(re.search(r"(File|Image)Field\(", text) for text in migrations)
+    if not has_files and not settings.current("MEDIA_ROOT"):
+        return
+    media = {"volume": UPLOADS}
+    description.managed["MEDIA_ROOT"] = 'os.environ["MEDIA_ROOT"]'
+    if (variable := settings.direct(ast.Name("MEDIA_ROOT"))) and variable.name not in PROVIDED:
+        description.aliases[variable.name] = Line("MEDIA_ROOT")
+    for root, url, default in _PROTECTED:
+        if statements := settings.current(root):
+            media["internal_url"] = _url(settings.value(url), default)
+            place = directory(settings, root)
+            if "MEDIA_ROOT" in ast.unparse(statements[0].value) or place == directory(settings, "MEDIA_ROOT"):
+                description.managed[root] = description.managed["MEDIA_ROOT"]
+            else:
+                media["internal_path"] = f"{path_of(UPLOADS)}/private"
+                description.managed[root] = f'"{media["internal_path"]}"'
+    description.application["media"] = Line(media, "unless the environment has a bucket")
+    description.state(_BUCKET)
+    description.files[VOLUMES] = VOLUMES_TEXT
+    if url := _url(settings.value("MEDIA_URL"), ""):
+        description.remark(
+            f"Uploads are private: only the project's views can serve them. To let ANYBODY read all of them, "
+            f"add `url: {url}` to `media`."
+        )
+
+
+def writable(settings: Settings, description: Description) -> None:
+    paths = [str(path) for path in directories_of(settings, _WRITTEN) if _PLAIN.fullmatch(str(path))]
+    static_files = description.application.get("static", Line({"directory": "/"})).value["directory"]
+    if paths := sorted(path for path in paths if not f"{static_files}/".startswith(f"{path}/")):
+        description.application["writable"] = Line(paths, "not shared between hosts")
+
+
+def _url(url: object, default: str) -> str:
+    is_path = isinstance(url, str) and url.strip("/.") and "//" not in url and _PLAIN.fullmatch(url)
+    return f"/{str(url).strip('/')}/" if is_path else default

@@ -1,0 +1,153 @@
+"""Locates a project's manage.py, settings module and entry points."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+
+from bulkhead.errors import SettingsError
+from bulkhead.projects.inspection.tree import Tree
+
+HERE = PurePosixPath(".")
+# Directories that hold tests or samples, not the repository's main project.
+ASIDE = {"tests", "test", "docs", "doc", "documentation", "examples", "example", "demo", "templates"}
+# In the order in which a build looks for them (`application.requirements`).
+LOCKED = ("uv.lock", "poetry.lock", "requirements.txt", "pyproject.toml")
+PRODUCTION = ("production", "prod", "live", "deploy", "deployment")
+DEVELOPMENT = {"dev", "develop", "development", "local", "test", "tests", "testing", "ci", "debug", "base"}
+# Files that start the application on other platforms.
+_START_FILES = ("Procfile", "Dockerfile*", "*.sh", "*.ini", "*.yml", "*.yaml", "*.service")
+
+
+@dataclass(frozen=True)
+class Layout:
+    tree: Tree
+    home: PurePosixPath  # of manage.py
+    base: PurePosixPath  # contains everything that a release needs; commands run here
+    inner: PurePosixPath | None = None  # contains the requirements, if a front end beside it widened `base`
+
+    @property
+    def packages(self) -> PurePosixPath:
+        return self.inner or self.base
+
+    @property
+    def bases(self) -> tuple[PurePosixPath, ...]:
+        """Directories from which modules are imported."""
+        return tuple(dict.fromkeys((self.home, self.packages, self.base)))
+
+    @property
+    def manage(self) -> list[str]:
+        return ["python", str((self.home / "manage.py").relative_to(self.base))]
+
+    @property
+    def is_untranslated(self) -> bool:
+        """Whether translations still have to be compiled."""
+        sources = self.tree.below(self.base, "LC_MESSAGES/*.po")
+        return any(path.with_suffix(".mo") not in self.tree.files for path in sources)
+
+    def module_of(self, path: PurePosixPath) -> str:
+        """The name by which Python imports a file; empty if it cannot."""
+        for base in self.bases:
+            if path.is_relative_to(base):
+                parts = [part for part in path.relative_to(base).with_suffix("").parts if part != "__init__"]
+                if parts and all(part.isidentifier() for part in parts):
+                    return ".".join(parts)
+        return ""
+
+    def images(self) -> Iterator[str]:
+        """Files that build container images."""
+        for pattern in ("Dockerfile*", "*.Dockerfile", "Containerfile"):
+            yield from map(self.tree.text, self.tree.below(HERE, pattern))
+
+    def start_files(self) -> Iterator[str]:
+        for pattern in _START_FILES:
+            for path in self.tree.below(HERE, pattern):
+                if len(path.parts) <= 5 and not ASIDE & {*path.parts}:
+                    yield self.tree.text(path)
+
+
+def find(tree: Tree, directory: str | None) -> Layout:
+    """`directory` selects the project if the source has several."""
+    scripts = tree.below(PurePosixPath(directory or "."), "manage.py")
+    scripts = [path for path in scripts if not ASIDE & {*path.parts}] or scripts
+    if not scripts:
+        raise SettingsError(
+            f"{tree.root / (directory or '')} has no manage.py, so it is not a Django project.",
+            hint="Pass the project's directory, or write the description by hand (docs/application.md).",
+        )
+    nearest = [path for path in scripts if len(path.parts) == len(scripts[0].parts)]
+    if len(nearest) > 1:
+        raise SettingsError(
+            f"{tree.root} has several projects: {', '.join(map(str, nearest))}.",
+            hint=f"Choose one, for example: --directory {nearest[0].parent}",
+        )
+    home = scripts[0].parent
+    for folder in (home, *home.parents):
+        if any(folder / name in tree.files for name in (*LOCKED, "Pipfile.lock")) or lists(tree, folder):
+            return Layout(tree, home, folder)
+    return Layout(tree, home, home)
+
+
+def lists(tree: Tree, base: PurePosixPath) -> list[str]:
+    """Returns the names of the files in `requirements/`, such as production.txt."""
+    return [
+        path.name
+        for path in tree.below(base / "requirements", "*.txt")
+        if path.parent == base / "requirements"
+    ]
+
+
+def settings_module(layout: Layout) -> str:
+    """Returns the production settings module, as far as the files show it; empty if there is none."""
+    named = [name for name in dict.fromkeys(_named(layout)) if layout.tree.find(name, layout.bases)]
+    if not named:
+        paths = [
+            path for name in ("settings.py", "settings/*.py") for path in layout.tree.below(layout.base, name)
+        ]
+        paths = [
+            path for path in paths if not ASIDE & {*path.parts} and "INSTALLED_APPS" in layout.tree.text(path)
+        ]
+        named = [name for path in paths if (name := layout.module_of(path))]
+    for name in named:
+        parent, _, last = name.rpartition(".")
+        beside = parent if last in DEVELOPMENT else name
+        for production in PRODUCTION:
+            if layout.tree.find(f"{beside}.{production}", layout.bases):
+                return f"{beside}.{production}"
+    ordinary = [name for name in named if name.rpartition(".")[2] not in DEVELOPMENT]
+    return next(iter([*ordinary, *named]), "")
+
+
+def lacking(layout: Layout, module: str) -> str:
+    """Returns an example file beside the settings whose real counterpart is missing from the source."""
+    path = layout.tree.find(module, layout.bases)
+    examples = layout.tree.below(path.parent, "*example*") if path else []
+    for example in sorted(examples, key=lambda path: not any(word in path.name for word in PRODUCTION)):
+        name = re.split(r"[._-]?example|\.py", example.name)[0]
+        is_local = name.partition("_")[0] in DEVELOPMENT
+        is_beside = path is not None and example.parent == path.parent and ".py" in example.name
+        if is_beside and name and not is_local and example.with_name(f"{name}.py") not in layout.tree.files:
+            return str(example.relative_to(layout.base))
+    return ""
+
+
+def _named(layout: Layout) -> Iterator[str]:
+    """Yields the values of DJANGO_SETTINGS_MODULE. wsgi.py and asgi.py come first: production uses them."""
+    entries = [path for name in ("wsgi.py", "asgi.py") for path in layout.tree.below(layout.base, name)]
+    texts = [layout.tree.text(path) for path in (*entries, layout.home / "manage.py")]
+    for text in (*texts, *layout.start_files()):
+        yield from re.findall(r"DJANGO_SETTINGS_MODULE[\"']?[=:,\]\s]+[\"']?([A-Za-z_]\w*(?:\.\w+)*)", text)
+
+
+def entry(layout: Layout, kind: str) -> str:
+    """`module:application` of WSGI or ASGI; empty if there is none."""
+    for path in (
+        *layout.tree.below(layout.base, f"{kind}.py"),
+        *layout.tree.below(layout.base, f"{kind}/__init__.py"),
+    ):
+        name = layout.module_of(path)
+        if name and not ASIDE & {*path.parts} and re.search(r"\bapplication\b", layout.tree.text(path)):
+            return f"{name}:application"
+    return ""

@@ -1,0 +1,138 @@
+"""Points the project's uses of Redis at the cluster's Valkey, and Celery's broker at RabbitMQ."""
+
+from __future__ import annotations
+
+import ast
+import re
+
+from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.projects.inspection.description import Description, Line
+from bulkhead.projects.inspection.settings import Settings
+
+CACHE, JOBS = "CACHE_URL", "JOB_QUEUE_URL"
+_URL = re.compile(r".*(REDIS|VALKEY|CACHE|CELERY_BACKEND|RESULT_BACKEND)(_?(URL|URI|LOCATION|DSN))?")
+_LOCAL = re.compile(r"rediss?://[^/]*(localhost|127\.0\.0\.1|redis|valkey)\b")
+_BROKERS = ("CELERY_BROKER_URL", "BROKER_URL")
+_RESULTS = "CELERY_RESULT_BACKEND"
+
+# For each setting: the URL that it needs, and the overlay's statement.
+_USES = {
+    "CACHES": (
+        CACHE,
+        """\
+for _cache in globals().get("CACHES", {}).values():
+    if re.search("redis|valkey", _cache["BACKEND"], re.IGNORECASE):
+        _cache["LOCATION"] = os.environ["CACHE_URL"]
+        for _name in ("PASSWORD", "USERNAME", "DB", "CONNECTION_POOL_KWARGS", "password", "username", "db"):
+            _cache.get("OPTIONS", {}).pop(_name, None)""",
+    ),
+    "CHANNEL_LAYERS": (
+        CACHE,
+        """\
+_layer = globals().setdefault("CHANNEL_LAYERS", {}).setdefault("default", {})
+if "redis" not in _layer.get("BACKEND", ""):
+    _layer.update(BACKEND="channels_redis.core.RedisChannelLayer", CONFIG={})
+_layer["CONFIG"] = {**_layer.get("CONFIG", {}), "hosts": [os.environ["CACHE_URL"]]}""",
+    ),
+    "RQ_QUEUES": (
+        JOBS,
+        """\
+RQ_QUEUES = {
+    name: {key: queue[key] for key in queue if key.startswith(("DEFAULT_", "SERIAL"))}
+    | {"URL": os.environ["JOB_QUEUE_URL"]}
+    for name, queue in RQ_QUEUES.items()
+}""",
+    ),
+    "HUEY": (
+        JOBS,
+        """\
+HUEY = {**globals().get("HUEY", {}), "connection": {"url": os.environ["JOB_QUEUE_URL"]}, "immediate": False}
+HUEY.pop("url", None)""",
+    ),
+    "Q_CLUSTER": (JOBS, 'Q_CLUSTER = {**Q_CLUSTER, "redis": os.environ["JOB_QUEUE_URL"]}'),
+    _RESULTS: (JOBS, f'{_RESULTS} = os.environ["JOB_QUEUE_URL"]\nCELERY_REDIS_BACKEND_USE_SSL = None'),
+}
+
+
+def decide(settings: Settings, description: Description) -> None:
+    used = [name for name in _USES if _uses_redis(settings, name, description)]
+    # Jobs first: a variable that both read must not point to the database that the cache clears.
+    for name in sorted(used, key=lambda name: _USES[name][0] == CACHE):
+        url, statement = _USES[name]
+        description.state(f"{statement}\n")
+        _provide(url, description)
+        for variable in settings.variables(name):
+            if _URL.fullmatch(variable.name) and variable.name not in PROVIDED:
+                description.aliases.setdefault(variable.name, Line(url))
+    if "celery" in description.application:
+        _broker(settings, description)
+    _others(settings, {*used, *_BROKERS}, description)
+
+
+def _provide(url: str, description: Description) -> None:
+    if url == JOBS:
+        note = "needs the group caches; a failover can lose the last jobs (docs/caches.md)"
+        description.application["job_queue"] = Line(True, note)
+    else:
+        description.application["cache"] = Line(True, "needs hosts in the group caches; the lab adds them")
+
+
+def _uses_redis(settings: Settings, name: str, description: Description) -> bool:
+    texts = " ".join(settings.texts(name)).lower()
+    is_named = re.search("redis|valkey", texts) or any(
+        _URL.fullmatch(variable.name) and variable.is_required for variable in settings.variables(name)
+    )
+    if name == "CHANNEL_LAYERS" and "inmemory" in texts and not is_named:
+        if "channels-redis" not in description.packages:
+            description.remark(
+                "InMemoryChannelLayer reaches no other process. Add channels-redis to the packages, "
+                "and run app.inspect again."
+            )
+        return "channels-redis" in description.packages
+    if name == "HUEY":
+        values = [statement.value for statement in settings.current(name) if not statement.adds]
+        if any(isinstance(value, ast.Call) and ast.unparse(value.func) != "dict" for value in values):
+            _provide(JOBS, description)
+            description.remark('Set HUEY = RedisHuey(NAME, url=os.environ["JOB_QUEUE_URL"]) in the overlay.')
+            return False
+        is_installed = "huey.contrib.djhuey" in settings.texts("INSTALLED_APPS")
+        return bool(values or is_installed) and not re.search("(sqlite|file|memory|sql|postgres)huey", texts)
+    if name == "Q_CLUSTER":
+        return bool(settings.current(name)) and not re.search(r"\b(orm|sqs|mongo)\b", texts)
+    return bool(settings.current(name)) if name == "RQ_QUEUES" else bool(is_named)
+
+
+def _broker(settings: Settings, description: Description) -> None:
+    """Celery prefers the variable CELERY_BROKER_URL to its settings, but not their options for Redis."""
+    variables = [variable for name in _BROKERS for variable in settings.variables(name)]
+    for variable in variables:
+        if variable.is_required and variable.name not in PROVIDED | description.names():
+            description.aliases[variable.name] = Line("CELERY_BROKER_URL")
+    texts = [
+        *(text for name in _BROKERS for text in settings.texts(name)),
+        *(variable.name for variable in variables),
+    ]
+    if re.search("redis|valkey", " ".join(texts), re.IGNORECASE):
+        description.remark("Celery uses the cluster's RabbitMQ instead of Redis (docs/workers.md).")
+        description.state(
+            'CELERY_BROKER_URL = os.environ["CELERY_BROKER_URL"]\n'
+            'for _name in ("BROKER_USE_SSL", "BROKER_TRANSPORT", "BROKER_TRANSPORT_OPTIONS"):\n'
+            "    globals().pop(_name, None)\n"
+            '    globals().pop(f"CELERY_{_name}", None)\n'
+        )
+
+
+def _others(settings: Settings, handled: set[str], description: Description) -> None:
+    """Reports every other setting with the URL of a local Redis, unless it only feeds the handled ones."""
+    inputs = {part.statement.name for name in handled for part in settings.parts_of(name)}
+    for name in settings.names:
+        variable = settings.direct(ast.Name(name))
+        if name in handled | inputs or (variable and variable.name in description.names()):
+            continue
+        if any(_LOCAL.match(text) for text in settings.texts(name)):
+            description.remark(
+                f"{name} names a Redis that the cluster does not have. Set it in the overlay, from CACHE_URL "
+                "(`cache: true`) or JOB_QUEUE_URL (`job_queue: true`)."
+            )
+    if any("memcache" in text.lower() for text in settings.texts("CACHES")):
+        description.remark("The cluster has no Memcached. Set CACHES in the overlay (docs/caches.md).")

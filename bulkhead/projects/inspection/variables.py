@@ -1,0 +1,144 @@
+"""Sets the settings that Bulkhead manages, and the variables that the project's settings require."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterable, Iterator
+
+from bulkhead.config.ansible_values import is_secret
+from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.node.release.settings_check import is_own_key
+from bulkhead.projects.inspection import redis
+from bulkhead.projects.inspection.description import Description, Line
+from bulkhead.projects.inspection.environment import Variable, constant
+from bulkhead.projects.inspection.settings import Part, Settings, in_production
+
+_SITE = re.compile(r"(.*_)?(SITE|BASE|ROOT|PUBLIC|APP|FRONTEND)_?(URL|ROOT|URI|DOMAIN)|(SITE|ROOT)_URL")
+_LOCALHOST = re.compile(r"(https?://)?(localhost|127\.0\.0\.1|0\.0\.0\.0)(:\d+)?(/?)")
+# Required variables whose names say what they are.
+_KNOWN = {
+    r"(?:DATABASE|DB|POSTGRES)_(URL|HOST|PORT|NAME|USER|PASSWORD)": "DATABASE_{}",
+    r"BROKER_(URL)": "CELERY_BROKER_{}",
+}
+_FIRST = "{{ public_hosts | first }}"
+_HOSTS = "{{ public_hosts | join(',') }}"
+_JSON_HOSTS = '["{{ public_hosts | join(\'", "\') }}"]'
+_EMPTY = {"int": "0", "float": "0", "bool": "False", "json": "{}"}
+_RANDOM = "random, unless you put a value into secrets.yml"
+
+
+def secret_key(settings: Settings, description: Description) -> None:
+    """The secret has the name that the project reads, if there is one."""
+    own = settings.direct(ast.Name("SECRET_KEY"))
+    names = [own.name] if own and re.search("(SECRET|KEY)$", own.name) else []
+    names += [
+        variable.name for variable in settings.variables("SECRET_KEY") if variable.name.endswith("SECRET_KEY")
+    ]
+    name = next(iter(names), "SECRET_KEY")
+    description.secrets[name] = Line(None)
+    description.managed["SECRET_KEY"] = f'os.environ["{name}"]'
+
+
+def debug(settings: Settings, description: Description) -> None:
+    description.managed["DEBUG"] = "False"
+    for variable in settings.variables("DEBUG"):
+        if variable.is_required:
+            description.settings[variable.name] = Line("0")
+
+
+def hosts(settings: Settings, description: Description) -> None:
+    text = " ".join({ast.unparse(part.statement.value) for part in settings.parts_of("ALLOWED_HOSTS")})
+    for variable in settings.variables("ALLOWED_HOSTS"):
+        if re.search("HOST|DOMAIN|SITE|URL", variable.name):
+            description.varying[variable.name] = Line(_hosts(variable, text))
+    names = [name for name, line in description.varying.items() if line.value == _HOSTS]
+    name = next(iter(names), "PUBLIC_HOSTS" if "ALLOWED_HOSTS" in description.varying else "ALLOWED_HOSTS")
+    description.varying[name] = Line(_HOSTS)
+    description.state(f'ALLOWED_HOSTS = os.environ["{name}"].split(",")\n')
+
+
+def _hosts(variable: Variable, text: str) -> str:
+    """The public names as the project reads them, because it may derive other settings from them."""
+    if variable.name.endswith(("URL", "URI")):
+        return f"https://{_FIRST}"
+    if re.search("json|literal_eval", text) or variable.kind == "json":
+        return _JSON_HOSTS
+    if re.search(r"split\((['\"] ['\"])?\)", text):
+        return "{{ public_hosts | join(' ') }}"
+    return _HOSTS if re.search("HOSTS|DOMAINS|NAMES", variable.name) or "split" in text else _FIRST
+
+
+def services(settings: Settings, description: Description) -> None:
+    """The cache, the job queues and Celery's broker."""
+    redis.decide(settings, description)
+
+
+def keys(settings: Settings, description: Description) -> None:
+    """Replaces the application's other keys whose value or fallback is in the source."""
+    names = settings.names
+    for name in names:
+        if name not in description.managed and is_own_key(name, names):
+            variable = settings.direct(ast.Name(name))
+            value = variable.default if variable else constant(settings.current(name)[0].value)
+            if value and isinstance(value, str):
+                secret = variable.name if variable else name
+                description.secrets.setdefault(secret, Line(None, _RANDOM))
+                description.managed[name] = f'os.environ["{secret}"]'
+
+
+def site(settings: Settings, description: Description) -> None:
+    """The site's own address, if it would be localhost."""
+    for variable in _unconditional(settings):
+        local = _LOCALHOST.fullmatch(variable.default) if isinstance(variable.default, str) else None
+        if local and _SITE.fullmatch(variable.name) and variable.name not in description.names():
+            value = f"{'https://' if local[1] else ''}{_FIRST}{local[4]}"
+            description.varying[variable.name] = Line(value, "a guess from its name")
+
+
+def required(settings: Settings, description: Description) -> None:
+    """Other variables without which the settings do not load."""
+    variables = list(_unconditional(settings))
+    optional = {variable.name for variable in variables if not variable.is_required}
+    _provide((variable for variable in variables if variable.name not in optional), description)
+
+
+def refusals(settings: Settings, description: Description) -> None:
+    """Variables without which the settings raise an error: `if not X: raise ImproperlyConfigured`."""
+    for refusal in settings.refusals:
+        match refusal.value if in_production(refusal.tests) else None:
+            case ast.UnaryOp(op=ast.Not(), operand=value) | ast.Compare(left=value, ops=[ast.Is()]):
+                variable = settings.direct(value, refusal._replace(tests=()))
+                if variable and not variable.default:
+                    _provide([variable], description)
+
+
+def _provide(variables: Iterable[Variable], description: Description) -> None:
+    for variable in variables:
+        name = variable.name
+        if name in PROVIDED or name in description.names():
+            continue
+        known = [
+            to.format(end[1]) for pattern, to in _KNOWN.items() if (end := re.search(f"{pattern}$", name))
+        ]
+        if known:
+            description.aliases[name] = Line(known[0])
+        elif is_secret(name):
+            description.secrets[name] = Line(None, _RANDOM)
+        elif name.endswith("HOSTS"):
+            description.varying[name] = Line(_hosts(variable, ""))
+        else:
+            description.settings[name] = Line(_EMPTY.get(variable.kind, ""), "the settings need a value")
+
+
+def _unconditional(settings: Settings) -> Iterator[Variable]:
+    """Variables of the statements that always run in production."""
+    for statement in settings.statements:
+        if not statement.scope and all(_is_debug_off(*test) for test in statement.tests):
+            for node in ast.walk(statement.value):
+                if variable := settings.read(Part(node, statement)):
+                    yield variable
+
+
+def _is_debug_off(condition: ast.expr, outcome: bool) -> bool:
+    return (ast.unparse(condition), outcome) in (("DEBUG", False), ("not DEBUG", True))

@@ -1,0 +1,97 @@
+"""The files of a new project's environment, and what the operator must know about them. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from ipaddress import IPv4Network
+from typing import Any
+
+from bulkhead.config.filers import path_of
+from bulkhead.config.problem import listed
+from bulkhead.projects import layout
+from bulkhead.projects.inspection.files import UPLOADS
+
+NAME = "production"
+DIRECTORY = f"inventories/{NAME}"
+
+
+@dataclass(frozen=True)
+class NewHost:
+    ssh_address: str
+    ssh_port: int
+    user: str
+    node_address: str
+    public_address: str
+    memory_megabytes: int
+    has_uploads_mount: bool
+
+    def variables(self) -> dict[str, Any]:
+        """For hosts.yml, without those that have their default."""
+        variables: dict[str, Any] = {"ansible_host": self.ssh_address, "ansible_user": self.user}
+        if self.ssh_port != 22:
+            variables["ansible_port"] = self.ssh_port
+        addresses = {"node_address": self.node_address, "public_address": self.public_address}
+        variables |= {name: address for name, address in addresses.items() if address != self.ssh_address}
+        return variables | {"node_memory_megabytes": self.memory_megabytes}
+
+
+@dataclass(frozen=True)
+class Environment:
+    members: Sequence[NewHost]
+    network: IPv4Network | None
+    application: Mapping[str, Any]
+    domains: Sequence[str]
+    bucket: Mapping[str, Any] | None
+
+    @property
+    def hosts(self) -> dict[str, NewHost]:
+        return dict(zip(layout.host_names(len(self.members)), self.members, strict=True))
+
+    @property
+    def lacks_uploads_mount(self) -> bool:
+        is_mounted = all(member.has_uploads_mount for member in self.members)
+        return "media" in self.application and not self.bucket and not is_mounted
+
+    def files(self) -> dict[str, str]:
+        """By path in the project."""
+        hosts = {name: member.variables() for name, member in self.hosts.items()}
+        return {
+            f"{DIRECTORY}/hosts.yml": layout.hosts_file(hosts, self.application),
+            f"{DIRECTORY}/group_vars/all/environment.yml": "\n".join(self._settings()) + "\n",
+        }
+
+    def _settings(self) -> Iterator[str]:
+        yield from ("---", f"environment_name: {NAME}")
+        yield "firewall_enabled: true  # only SSH and the site's ports are public"
+        if self.domains:
+            yield f"public_names: {layout.inline(list(self.domains))}"
+            yield "acme_enabled: true  # certificates from Let's Encrypt; this accepts its terms of service"
+        if self.bucket:
+            yield from (f"uploads_s3: {layout.inline(dict(self.bucket))}", "volumes: []")
+        elif self.lacks_uploads_mount and len(self.members) == 1:
+            yield f"volumes: [{{id: {UPLOADS}, quota_gigabytes: 1000, state: active, local: true}}]"
+
+    def summary(self) -> Iterator[str]:
+        for name, member in self.hosts.items():
+            addresses = f"public {member.public_address}, internal {member.node_address}"
+            yield f"  {name}  {member.memory_megabytes} MB, {addresses}"
+        yield f"  tiers  {', '.join(layout.groups_for(self.application))}"
+
+    def notes(self) -> Iterator[str]:
+        if len(self.members) == 1:
+            yield "One host has no redundancy: if it fails, the site is down. `host.add` grows it to three."
+        elif not self.network:
+            yield "The hosts share no private network. They use their main addresses, with TLS."
+        if len(self.members) > 1 and self.lacks_uploads_mount:
+            yield (
+                f"Uploads FAIL until the hosts share storage for them. Mount it at {path_of(UPLOADS)} on "
+                "each host, or set `uploads_s3` to a bucket (docs/files.md)."
+            )
+        if self.domains:
+            addresses = listed(member.public_address for member in self.members)
+            yield f"Before you converge, point DNS for {listed(self.domains)} at {addresses}."
+            yield "The converge gets certificates from Let's Encrypt, and accepts its terms of service."
+        else:
+            yield "Without --domain, browsers do not trust the site's certificate (docs/certificates.md)."
+        yield "Keep a copy of .vault-password. Without it, the secrets and the backups are unreadable."

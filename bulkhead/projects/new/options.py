@@ -1,0 +1,117 @@
+"""Parses the options of `bulkhead new`. Contacts no host."""
+
+from __future__ import annotations
+
+import contextlib
+import getpass
+import os
+import re
+import sys
+from typing import Any
+from urllib.parse import parse_qs, urlsplit
+
+from bulkhead.config.backups import UploadsBucket
+from bulkhead.config.environment import SshAddress
+from bulkhead.config.inventory import Host
+from bulkhead.config.schema import Model, problems_with
+from bulkhead.errors import SettingsError
+from bulkhead.projects.layout import HOST_COUNTS
+
+_DESTINATION = re.compile(
+    r"((?P<user>\w[\w.-]*)@)?(\[(?P<ipv6>[^\]]+)\]|(?P<name>[^:@]+))(:(?P<port>\d{1,5}))?", re.ASCII
+)
+_DOMAIN = re.compile(r"([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)+[a-z]([a-z0-9-]*[a-z0-9])?")
+# Secrets of the uploads bucket, and the environment variables that can provide them.
+BUCKET_KEYS = {"uploads_s3_key": "UPLOADS_ACCESS_KEY_ID", "uploads_s3_secret": "UPLOADS_SECRET_ACCESS_KEY"}
+
+
+class _Address(Model):
+    address: SshAddress
+
+
+def hosts(option: str) -> list[Host]:
+    """The hosts of --hosts. Each is named as the operator wrote it."""
+    destinations = [destination.strip() for destination in option.split(",")]
+    parsed = list(map(_host, destinations))
+    if len(parsed) not in HOST_COUNTS:
+        raise SettingsError(
+            f"--hosts needs 1 or 3 hosts, not {len(parsed)}: the database fails over by majority.",
+            hint="Start with 1 or 3, separated by commas. `bulkhead host.add` adds more later.",
+        )
+    for destination in destinations:
+        if destinations.count(destination) > 1:
+            raise SettingsError(f"--hosts has {destination} twice.", hint="List three different hosts.")
+    return parsed
+
+
+def _host(destination: str) -> Host:
+    match = _DESTINATION.fullmatch(destination)
+    address = match and (match["ipv6"] or match["name"])
+    if (
+        not match
+        or problems_with(_Address, {"address": address}, "")
+        or not 0 < int(match["port"] or 22) < 2**16
+    ):
+        raise SettingsError(
+            f"{destination!r} in --hosts is not an SSH destination.",
+            hint="Write [USER@]HOST[:PORT]. HOST is an address, a DNS name or an alias of ~/.ssh/config. "
+            "Put an IPv6 address in brackets.",
+        )
+    variables = {"ansible_user": match["user"], "ansible_port": match["port"]}
+    return Host(destination, str(address), str(address), variables)
+
+
+def domains(option: str) -> list[str]:
+    return list(dict.fromkeys(map(_domain, option.split(","))))
+
+
+def _domain(domain: str) -> str:
+    with contextlib.suppress(UnicodeError):
+        name = domain.strip().removesuffix(".").encode("idna").decode().lower()
+        if _DOMAIN.fullmatch(name):
+            return name
+    raise SettingsError(
+        f"{domain!r} in --domain is not a DNS name.",
+        hint="Example: --domain example.org,www.example.org. For wildcards, see docs/certificates.md.",
+    )
+
+
+def bucket(option: str) -> dict[str, Any]:
+    """The value of `uploads_s3`, from the URL of --uploads."""
+    hint = "Write https://ENDPOINT/BUCKET, or https://ENDPOINT/BUCKET?region=REGION."
+    try:
+        url = urlsplit(option)
+        endpoint, port = url.hostname or "", url.port
+    except ValueError:
+        raise SettingsError("--uploads is not a URL.", hint=hint) from None
+    if url.scheme != "https" or url.username or url.password:
+        raise SettingsError("--uploads must be an HTTPS URL without credentials.", hint=hint)
+    name, _, path = url.path.strip("/").partition("/")
+    in_endpoint = re.findall(r"^s3\.([a-z0-9-]+)\.[^.]+\.", endpoint)
+    # Services without regions accept AWS's default.
+    region = [*parse_qs(url.query).get("region", []), *in_endpoint, "us-east-1"][0]
+    value: dict[str, Any] = {"bucket": name, "region": region, "endpoint": endpoint}
+    value |= {"port": port} if port else {}
+    value |= {"path": f"/{path}"} if path else {}
+    value |= dict(zip(("key", "secret"), BUCKET_KEYS, strict=True))
+    if problems := problems_with(UploadsBucket, value, ""):
+        raise SettingsError(f"The {problems[0].where} in --uploads {problems[0].what}.", hint=hint)
+    return value
+
+
+def bucket_keys() -> dict[str, str]:
+    """The bucket's credentials, from the environment or a prompt. Never from AWS's usual variables, which
+    would put the operator's own keys on the hosts."""
+    keys = {}
+    for secret, variable in BUCKET_KEYS.items():
+        value = os.environ.get(variable, "")
+        if not value and sys.stdin.isatty():
+            with contextlib.suppress(EOFError):
+                value = getpass.getpass(f"{variable}: ")
+        keys[secret] = value.strip()
+        if not re.fullmatch(r"[!-z~]+", keys[secret]):
+            raise SettingsError(
+                f"--uploads needs a valid key in {variable}.",
+                hint=f"Set {' and '.join(BUCKET_KEYS.values())} to a key for this bucket only.",
+            )
+    return keys

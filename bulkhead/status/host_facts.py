@@ -1,0 +1,173 @@
+"""What the hosts report to `bulkhead status`. Each tier parses its own fields."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+from urllib.parse import urlsplit
+
+from bulkhead import __version__
+from bulkhead.cluster import (
+    backups,
+    busy,
+    cloud_targets,
+    disks,
+    haproxy,
+    history,
+    monitor_state,
+    patroni,
+    rabbitmq,
+    valkey,
+    volume_backups,
+)
+from bulkhead.config.fence import Fence, FencedHost
+from bulkhead.node.load_balancers.cloud_addresses import Seen
+from bulkhead.status.outside import Answer
+
+NOT_INSTALLED = "not installed"  # the state of a unit in probes/node.py
+
+
+@dataclass(frozen=True)
+class EtcdMember:
+    id: int
+    name: str  # empty until it has started
+    address: str  # of its peer URL
+    learner: bool = False
+
+
+@dataclass(frozen=True)
+class Etcd:
+    healthy: bool
+    leads: bool
+    reason: str
+    members: tuple[EtcdMember, ...] | None = None  # as this member knows them, including those that are down
+    needs_login: bool = True  # for its status. False: it lacks the security fixes of 3.5.28
+
+
+@dataclass(frozen=True)
+class Operations:
+    """The running and the last operation, from etcd."""
+
+    holder: str | None  # of the environment's lock: operator, operation and start time
+    last: history.Operation | None
+    again: str  # the command that finishes the last operation, if it was interrupted
+    left: history.Left | None = None  # by the last deploy or rollback
+    in_rollout: bool = False  # a deploy or rollback is in progress
+    restore: history.Operation | None = None  # an unfinished one, even if other operations have followed it
+    restore_again: str = ""
+    departures: Mapping[str, str] = field(default_factory=dict)  # see history.departures()
+
+
+@dataclass(frozen=True)
+class TimerState:
+    waits: bool  # for its next due time
+    runs: bool  # its command runs on this host
+    last: Mapping[str, Any] | None  # what this host knows of the last run in the cluster
+
+
+@dataclass(frozen=True)
+class Release:
+    """Releases on an application server or worker host, and the services that run them."""
+
+    current: str | None
+    previous: str | None
+    running: Mapping[str, Mapping[str, str]]  # pool -> release -> systemd's state
+    queues: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # the same for queues
+    beat: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # and for the scheduler
+    drained: Mapping[str, str] | None = None  # by whom and when, if background work was stopped
+    said: Mapping[str, str] = field(default_factory=dict)  # unit -> its last status message to systemd
+    processes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # for long-running commands
+    singles: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # for singleton processes
+    timers: Mapping[str, TimerState] = field(default_factory=dict)
+    settings: Mapping[str, str] | None = None  # digests of those that were last deployed or converged
+    description: Mapping[str, str] = field(default_factory=dict)  # digests of the converged fields
+
+
+@dataclass(frozen=True)
+class Updates:
+    reboot_reasons: Sequence[str] = ()
+    lists_age_seconds: int | None = None  # of apt's list of the security archive; None: there is none
+    packages: Sequence[str] | None = None  # that an upgrade would install; None: apt is running or has failed
+    security: Sequence[str] | None = None  # those of them with a security fix
+    error: str = ""
+
+
+@dataclass(frozen=True)
+class HostFacts:
+    """A host's report about itself. None: not collected, or unknown, with the reason in `unknown`."""
+
+    host: str
+    unreachable: str | None = None
+    unknown: Mapping[str, str] = field(default_factory=dict)
+    addresses: frozenset[str] | None = None
+    failed_units: tuple[str, ...] | None = None
+    services: Mapping[str, str] = field(default_factory=dict)
+    haproxy: haproxy.Statistics | None = None
+    alive: bool | None = None
+    holds: tuple[str, ...] = ()
+    given_up: tuple[str, ...] = ()
+    patroni: patroni.PatroniState | None = None
+    etcd: Etcd | None = None
+    operations: Operations | None = None
+    release: Release | None = None
+    broker: rabbitmq.BrokerCluster | None = None  # this broker's view alone: see clusters()
+    critical: frozenset[str] | None = None  # queues that would lose quorum without this broker
+    metrics: rabbitmq.Metrics | None = None
+    cache: valkey.CacheMember | None = None
+    late: Mapping[str, float] = field(
+        default_factory=dict
+    )  # facts that timed out, and after how many seconds
+    disks: tuple[disks.Disk, ...] = ()
+    backups: backups.HostBackups | None = None
+    volume_backups: Mapping[str, volume_backups.Volume] | None = None  # by id, of those that it backs up
+    refused: Mapping[str, str] = field(default_factory=dict)  # logins of the application, and the reason
+    busy: Mapping[str, busy.Busy] = field(default_factory=dict)  # pools with queued requests
+    cloud: Mapping[str, Seen] = field(default_factory=dict)  # by the address's name
+    certificates: Mapping[str, str] = field(default_factory=dict)  # PEM text by file name
+    version: str | None = None  # of the Bulkhead that converged the host
+    fence: Fence | None = None  # its record of fenced hosts
+    has_data: bool | None = None  # of PostgreSQL or etcd
+    fenced: FencedHost | None = None  # then it counts as unreachable, whatever it reports
+    updates: Updates | None = None
+    traffic: Mapping[str, Mapping[str, Any]] | None = None  # by pool; see Window.summary()
+    prometheus: monitor_state.Prometheus | None = None
+    alertmanager: monitor_state.Alertmanager | None = None
+    acme: Mapping[str, Mapping[str, Any]] = field(
+        default_factory=dict
+    )  # by name; see status/tiers/load_balancers/acme.py
+    public_drained: bool = False  # a load balancer whose health URL fails on purpose
+    firewall: bool | None = None  # collected only where the inventory enables it
+
+    @property
+    def outdated(self) -> bool:
+        """Whether an older version converged the host, so that it may lack services of this one."""
+        return self.version is not None and _ordered(self.version) < _ordered(__version__)
+
+
+def _ordered(version: str) -> tuple[list[int], bool]:
+    """Sorts versions. A development version comes before its release."""
+    release, development, _ = version.partition(".dev")
+    return [int(number) for number in re.findall(r"\d+", release)], not development
+
+
+@dataclass(frozen=True)
+class Facts:
+    seconds: float
+    nodes: Mapping[str, HostFacts]
+    answers: Mapping[str, Answer]  # by the address's name
+    targets: cloud_targets.Targets | None = None  # of a cloud's load balancer
+
+
+def parse_etcd_members(members: Iterable[Mapping[str, Any]]) -> tuple[EtcdMember, ...]:
+    """etcd omits fields that are empty or false."""
+    return tuple(
+        EtcdMember(
+            id=int(member["ID"]),
+            name=member.get("name", ""),
+            address=urlsplit(member["peerURLs"][0]).hostname or "",
+            learner=member.get("isLearner", False),
+        )
+        for member in members
+    )

@@ -1,0 +1,1 @@
+"""The status of the application servers, their pools and their traffic."""

@@ -1,0 +1,75 @@
+"""What `bulkhead status` reads and checks on the hosts of the application."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from bulkhead.cluster import volume_backups
+from bulkhead.cluster.busy import parse as parse_busy
+from bulkhead.config.tiers import TIERS
+from bulkhead.node.application import probe
+from bulkhead.status import hosts, pools
+from bulkhead.status.host_facts import Release, TimerState
+from bulkhead.status.judge import Judge
+from bulkhead.status.tier import Fields, Request, Response, TierStatus
+from bulkhead.status.tiers.app_servers import busy, screen, traffic
+
+# The logins of the application to check, by the group that it logs in to.
+LOGINS = {tier.group: tier.login for tier in TIERS.values() if tier.login}
+
+
+def _release(report: Mapping[str, Any]) -> Release:
+    return Release(
+        current=report["current"],
+        previous=report["previous"],
+        running=_running(report["pools"]),
+        queues=_running(report.get("queues", {})),
+        beat=_running(report.get("beat", {})),
+        processes=_running(report.get("processes", {})),
+        singles=_running(report.get("singles", {})),
+        timers={name: TimerState(**timer) for name, timer in report.get("timers", {}).items()},
+        drained=report.get("drained"),
+        said=dict(report.get("said", {})),
+        settings=report.get("settings", {}).get("applied"),
+        description=report.get("description", {}),
+    )
+
+
+def _running(services: Mapping[str, Any]) -> dict[str, dict[str, str]]:
+    return {name: dict(entry["running"]) for name, entry in services.items()}
+
+
+def _request(request: Request) -> None:
+    inventory = request.inventory
+    if request.is_in("app_servers") or request.is_in("workers"):
+        request.settings["environment_file"] = f"/etc/{inventory.application.get('name', '')}/environment"
+    if request.host.name in volume_backups.hosts(inventory).values():
+        request.parts.append(probe.volume_backups)
+
+
+def _parse(response: Response) -> Fields:
+    refusals = {login: response.parts.get(login) for login in LOGINS.values()}
+    return {
+        "release": response.parsed("release", _release),
+        "busy": response.parsed("busy", parse_busy) or {},
+        "refused": {login: reason for login, reason in refusals.items() if reason is not None},
+        "volume_backups": response.parsed(
+            "volume_backups", lambda data: None if data is None else volume_backups.parse(data)
+        ),
+    }
+
+
+def _check(judge: Judge) -> Fields:
+    return {
+        "app_servers": tuple(host.name for host in judge.inventory.hosts("app_servers")),
+        "releases": hosts.releases(judge),
+        "busy": busy.busy(judge),
+        "pools": pools.pools(judge),
+        "traffic": traffic.traffic(judge),
+    }
+
+
+STATUS = TierStatus(
+    "app_servers", probe, request=_request, parse=_parse, check=_check, sections=screen.sections
+)

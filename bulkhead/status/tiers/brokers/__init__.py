@@ -1,0 +1,1 @@
+"""The status of the brokers and their queues."""

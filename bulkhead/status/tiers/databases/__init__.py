@@ -1,0 +1,1 @@
+"""The status of PostgreSQL, etcd and the backups."""

@@ -1,0 +1,113 @@
+"""What `bulkhead status` reads and checks on the database hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import Any
+
+from bulkhead.cluster import etcd, history, lock, patroni
+from bulkhead.cluster.backups import parse as parse_backups
+from bulkhead.config.logins import operator_logins
+from bulkhead.node.databases import probe
+from bulkhead.node.databases.login import database_login
+from bulkhead.status import upgrade, volume_backups
+from bulkhead.status.codes import Code
+from bulkhead.status.host_facts import Etcd, EtcdMember, Operations, parse_etcd_members
+from bulkhead.status.judge import Judge
+from bulkhead.status.pools import Pool, Seen, in_roles, misplaced, pool_of
+from bulkhead.status.tier import Fields, Request, Response, TierStatus
+from bulkhead.status.tiers.databases import backups, members, screen
+from bulkhead.status.tiers.databases.members import leader_of, streams
+
+# On databases, if the application's description asks for it.
+PGBOUNCER = "pgbouncer.service"
+
+
+def _etcd(report: Mapping[str, Any], members: tuple[EtcdMember, ...] | None) -> Etcd:
+    health = report["health"]
+    return Etcd(
+        healthy=str(health.get("health")).lower() == "true",
+        leads=bool(report["leads"]),
+        reason=str(health.get("reason", "")),
+        members=members,
+        needs_login=bool(report.get("needs_login", True)),
+    )
+
+
+def _operations(report: Mapping[str, Any]) -> Operations:
+    held = lock.parse(report["lock"])
+    # From etcd: [revision, entries], oldest first, starting with the last deploy or rollback.
+    operations = [entries for _, entries in report["operations"]]
+    last = operations[-1] if operations else None
+    running = held is not None and last is not None and held.revision == report["operations"][-1][0]
+    restore = history.open_restore(operations)
+    return Operations(
+        restore=history.operation(restore, running=running and restore is last) if restore else None,
+        restore_again=history.again(restore) if restore else "",
+        holder=str(held.holder) if held else None,
+        last=history.operation(last, running=running) if last else None,
+        again=history.again(last) if last else "",
+        left=history.left_by(operations),
+        departures=history.departures(operations),
+        in_rollout=running and last is not None and last[0]["operation"] in history.ROLLOUTS,
+    )
+
+
+def _postgres_pool(judge: Judge, by_balancer: Seen, role: str) -> Pool:
+    """Members in the other role are down in this pool, which is correct: they are shown as standby."""
+    primary = leader_of(judge)
+    streaming = {host.name for host in judge.inventory.hosts("databases") if streams(judge, host.name)}
+    expected = ({primary} if primary else set()) if role == "primary" else streaming
+    pool = in_roles(
+        pool_of(judge, f"postgres {role}", f"postgres_{role}", "databases", by_balancer), expected
+    )
+    for server in pool.servers:
+        # A member without a known role, or that does not stream, is already reported.
+        if (
+            not server.is_healthy
+            and primary is not None
+            and judge.facts.nodes[server.name].patroni is not None
+            and (server.name == primary or server.name in streaming or role == "primary")
+        ):
+            code = Code.postgres_primary_misrouted if role == "primary" else Code.postgres_replica_misrouted
+            judge.report(code, server.name, misplaced(pool, server, expected), judge.patronictl(server.name))
+    return pool
+
+
+def _request(request: Request) -> None:
+    if request.is_in("databases"):
+        request.secrets[etcd.LOGIN] = operator_logins(request.host, etcd.LOGIN)
+        if request.inventory.application.get("pooling"):
+            request.services.append(PGBOUNCER)
+
+
+def _parse(response: Response) -> Fields:
+    parsed = response.parsed
+    return {
+        "patroni": parsed("patroni", lambda data: patroni.parse(**data)),
+        "etcd": parsed("etcd", lambda report: _etcd(report, parsed("etcd_members", parse_etcd_members))),
+        "backups": parsed("backups", parse_backups),
+        "operations": parsed("operations", _operations),
+    }
+
+
+def _check(judge: Judge) -> Fields:
+    has_backups = not upgrade.predates_backups(judge)
+    return {
+        "database": members.database(judge),
+        "backups": backups.view(judge) if has_backups else (),
+        "volume_backups": volume_backups.view(judge) if has_backups else (),
+    }
+
+
+STATUS = TierStatus(
+    "databases",
+    probe,
+    login=database_login,
+    request=_request,
+    parse=_parse,
+    check=_check,
+    sections=screen.sections,
+    back_ends={f"postgres_{role}": partial(_postgres_pool, role=role) for role in ("primary", "replica")},
+)

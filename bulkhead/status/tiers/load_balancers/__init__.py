@@ -1,0 +1,1 @@
+"""The status of the load balancers and their addresses."""

@@ -1,0 +1,139 @@
+"""The monitors: whether an alert would reach anyone. None of these findings is an outage."""
+
+from __future__ import annotations
+
+from bulkhead.cluster.monitor_state import (
+    Alertmanager,
+    Prometheus,
+    Target,
+    parse_alertmanager,
+    parse_prometheus,
+)
+from bulkhead.config.monitoring import HEARTBEAT, RECEIVERS, targets_of
+from bulkhead.config.problem import listed
+from bulkhead.node.monitors import probe
+from bulkhead.status.codes import Code
+from bulkhead.status.host_facts import HostFacts
+from bulkhead.status.judge import UNKNOWN, Judge
+from bulkhead.status.tier import Fields, Response, TierStatus
+
+PROMETHEUS, ALERTMANAGER = "prometheus.service", "prometheus-alertmanager.service"
+# After a start or a reload, targets, peers and the first alerts take this long to appear.
+SETTLE_SECONDS = 90
+
+
+def monitors(judge: Judge) -> None:
+    """Call it last: a target that is down is not reported if its host already has a finding."""
+    nodes = judge.nodes("monitors")
+    if not nodes:
+        return
+    explained = {name for finding in judge.findings for name in finding.subject.split(",")}
+    receivers = _receivers(judge, nodes[0])
+    for node in judge.reached("monitors"):
+        _check_responses(judge, node)
+        if node.prometheus:
+            _check_prometheus(judge, node.host, node.prometheus, receivers)
+            _check_targets(judge, node.host, node.prometheus, explained)
+        if node.alertmanager:
+            _check_alertmanager(judge, node, node.alertmanager, receivers)
+    silences = {
+        silence.id: silence for node in nodes if node.alertmanager for silence in node.alertmanager.silences
+    }
+    for silence in silences.values():
+        hint = f"bulkhead silence --expire {silence.short_id}"
+        judge.report(Code.alerts_silenced, silence.short_id, f"silenced: {silence}", hint)
+
+
+def _receivers(judge: Judge, node: HostFacts) -> set[str] | None:
+    """The names in the inventory, or None if operations cannot read them. Reports missing kinds."""
+    receivers = judge.inventory.host(node.host).variables.get(RECEIVERS) or {}
+    if not isinstance(receivers, dict) or not all(isinstance(entry, dict) for entry in receivers.values()):
+        return None  # a template, or a mistake that preflight reports
+    kinds = {str(receiver.get("kind")) for receiver in receivers.values()}
+    hint = f"{judge.converge('monitors')}   # after you have added one to {RECEIVERS} (docs/monitoring.md)"
+    if not kinds - {HEARTBEAT}:
+        message = "the monitors have no receiver, so alerts reach no one"
+        judge.report(Code.monitor_no_receiver, judge.environment, message, hint)
+    if HEARTBEAT not in kinds:
+        message = "the monitors send no heartbeat, so no one is notified if they fail"
+        judge.report(Code.monitor_no_heartbeat, judge.environment, message, hint)
+    return set(receivers)
+
+
+def _check_responses(judge: Judge, node: HostFacts) -> None:
+    for part, unit in (("prometheus", PROMETHEUS), ("alertmanager", ALERTMANAGER)):
+        # A unit that is not active is already reported.
+        if getattr(node, part) is None and node.services.get(unit) == "active":
+            message = f"{node.host}: {part.title()} does not respond: {node.unknown.get(part, UNKNOWN)}"
+            judge.silent(node, part, message, judge.journal(node.host, unit), Code.monitor_unresponsive)
+
+
+def _check_prometheus(judge: Judge, host: str, prometheus: Prometheus, receivers: set[str] | None) -> None:
+    if not prometheus.reload_succeeded:
+        message = f"{host}: Prometheus could not load its new configuration"
+        judge.report(Code.monitor_rules_failing, host, message, judge.journal(host, PROMETHEUS))
+    elif prometheus.failing_rules:
+        message = f"{host}: Prometheus cannot evaluate some rules, so their alerts cannot fire"
+        judge.report(Code.monitor_rules_failing, host, message, judge.journal(host, PROMETHEUS))
+    failing = prometheus.failing_receivers
+    if names := sorted(failing if receivers is None else failing & receivers):
+        message = f"{host}: the last notification to {listed(names)} failed"
+        judge.report(Code.monitor_notifications_failing, host, message, "bulkhead alerts.test")
+
+
+def _check_targets(judge: Judge, host: str, prometheus: Prometheus, explained: set[str]) -> None:
+    expected = targets_of(judge.inventory)
+    differing = {target for target in expected ^ prometheus.targets if target[0] not in explained}
+    if differing and prometheus.configured_seconds > SETTLE_SECONDS:
+        message = f"{host}: Prometheus's targets differ from the inventory in {_described(differing)}"
+        judge.report(Code.monitor_outdated, host, message, judge.converge("site"))
+    if down := {target for target in expected.intersection(prometheus.down) if target[0] not in explained}:
+        message = f"{host} has not scraped {_described(down)} for 5 min: {prometheus.down[min(down)]}"
+        judge.report(Code.monitor_target_down, host, message, judge.converge("site"))
+
+
+def _described(targets: set[Target]) -> str:
+    return listed(f"{job} on {host}" for host, job in sorted(targets))
+
+
+def _check_alertmanager(
+    judge: Judge, node: HostFacts, alertmanager: Alertmanager, receivers: set[str] | None
+) -> None:
+    host = node.host
+    # Bulkhead's own receivers start with an underscore.
+    loaded = {name for name in alertmanager.receivers if not name.startswith("_")}
+    if receivers is not None and (differing := receivers ^ loaded):
+        message = f"{host}: Alertmanager's receivers differ from the inventory in {listed(sorted(differing))}"
+        judge.report(Code.monitor_outdated, host, message, judge.converge("monitors"))
+    if alertmanager.uptime_seconds <= SETTLE_SECONDS:
+        return
+    if (
+        not alertmanager.has_heartbeat
+        and node.prometheus
+        and node.prometheus.configured_seconds > SETTLE_SECONDS
+    ):
+        message = f"{host}: Alertmanager receives no alerts from Prometheus"
+        judge.report(Code.monitor_alerts_lost, host, message, judge.journal(host, PROMETHEUS))
+    settled = [
+        other
+        for other in judge.nodes("monitors")
+        if other.alertmanager and other.alertmanager.uptime_seconds > SETTLE_SECONDS
+    ]
+    if alertmanager.members < len(settled):
+        message = f"{host}: Alertmanager cannot reach its peer on port 9094, so notifications arrive twice"
+        judge.report(Code.monitor_partitioned, host, message, judge.journal(host, ALERTMANAGER))
+
+
+def _parse(response: Response) -> Fields:
+    return {
+        "prometheus": response.parsed("prometheus", parse_prometheus),
+        "alertmanager": response.parsed("alertmanager", parse_alertmanager),
+    }
+
+
+def _check(judge: Judge) -> Fields:
+    monitors(judge)
+    return {}
+
+
+STATUS = TierStatus("monitors", probe, parse=_parse, check=_check)

@@ -1,0 +1,1 @@
+"""The status of the worker hosts, their processes and their timers."""
