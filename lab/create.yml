@@ -195,7 +195,8 @@
     lab_container: "{{ lab_name }}-{{ inventory_hostname }}"
     lab_status: "{{ hostvars['localhost'].lab_states[lab_container] | default('absent') }}"
     # lab/snapshot sets the variable.
-    lab_default_image: "{{ 'snapshot-' ~ lab_container if lookup('ansible.builtin.env', 'BULKHEAD_SNAPSHOT') else 'node' }}"
+    lab_default_image: >-
+      {{ 'snapshot-' ~ lab_container if lookup('ansible.builtin.env', 'BULKHEAD_SNAPSHOT') else 'node' }}
     # podman's arguments for a host that shares the machine's kernel, and for one that boots its own (docs/adr/0018). In
     # a container, systemd treats the arguments of PID 1 as the kernel command line.
     lab_kinds:
