@@ -133,12 +133,13 @@ def test_wal_is_archived_after_a_full_repository_is_freed() -> None:
 def test_queued_wal_is_dropped_before_it_fills_the_disk() -> None:
     primary = standby()  # until the switchover
     wal = "/var/lib/postgresql/17/backups/pg_wal"
+    # The disk has room for wal_keep_size and max_wal_size, 1 GB each, which PostgreSQL may always use.
     # In a container, a running service does not see new mounts.
     services = "patroni postgres-watch"
     on_node(
         primary,
         f"systemctl stop {services} && mv {wal} {wal}.old && mkdir {wal}"
-        f" && mount -t tmpfs -o size=1800m tmpfs {wal} && cp -a {wal}.old/. {wal} && rm -r {wal}.old"
+        f" && mount -t tmpfs -o size=2600m tmpfs {wal} && cp -a {wal}.old/. {wal} && rm -r {wal}.old"
         f" && systemctl start {services}",
     )
     try:
@@ -147,9 +148,9 @@ def test_queued_wal_is_dropped_before_it_fills_the_disk() -> None:
         wait_until_healthy()
         on_node(primary, CUT.format("add"))
         try:
-            for _ in range(20):  # more than fits, in bursts that fit between two checks
+            for _ in range(24):  # more than fits, in bursts that fit between two checks
                 write(primary, "dropped", megabytes=128)
-                wait_until(lambda: free_megabytes(primary, wal) > 200, 60, "WAL is deleted")
+                wait_until(lambda: queued_megabytes(primary) < 1100, 60, "the oldest WAL is dropped")
             assert finds("wal_dropped", primary)
         finally:
             on_node(primary, CUT.format("del"))
@@ -167,5 +168,5 @@ def test_queued_wal_is_dropped_before_it_fills_the_disk() -> None:
         )
 
 
-def free_megabytes(host: str, path: str) -> int:
-    return int(on_node(host, f"df --output=avail --block-size=1M {path}").split()[-1])
+def queued_megabytes(host: str) -> int:
+    return 16 * int(superuser(host, "SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name ~ 'ready$'"))
