@@ -41,8 +41,8 @@ def cloud_inventory(tmp_path: Path) -> Inventory:
 
 
 def over(cloud_inventory: Inventory, pair: Balancers, target: str, *, dry_run: bool = False) -> None:
-    failover = Operation(cloud_inventory, "lb.failover", yes=True, dry_run=dry_run)
-    failover.run(failover, pair, partial(move.away, target), what=target, seconds=600)
+    operation = Operation(cloud_inventory, "lb.failover", yes=True, dry_run=dry_run)
+    failover.run(operation, pair, partial(move.away, target), what=target, seconds=600)
 
 
 def test_only_addresses_that_load_balancers_move_are_in_cloud() -> None:
