@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from bulkhead import __version__
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import FILES, project
 from bulkhead.operations.commands.restore.copy import SOCKET
@@ -96,9 +97,13 @@ def stored() -> Iterator[Stored]:
 
 @pytest.mark.usefixtures("stored")
 def test_status_only_says_that_a_converge_is_due() -> None:
-    report = poll_until(status, lambda report: len(report["findings"]) == 1, seconds=60, poll_seconds=3)
-    assert report["outdated"]
-    assert len(report["findings"]) == 1, json.dumps(report["findings"], indent=2)
+    """Between releases, the last one has the same version, and `status` finds nothing."""
+    is_older = f'__version__ = "{__version__}"' not in (project() / "bulkhead/__init__.py").read_text()
+    report = poll_until(
+        status, lambda report: len(report["findings"]) == is_older, seconds=60, poll_seconds=3
+    )
+    assert bool(report["outdated"]) == is_older
+    assert len(report["findings"]) == is_older, json.dumps(report["findings"], indent=2)
 
 
 def test_broker_can_be_patched_before_the_converge(stored: Stored) -> None:
