@@ -9,6 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 from typing import Any
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -16,6 +17,7 @@ from bulkhead.cluster.waiting import poll_until
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import (
     application,
+    commands,
     drain,
     host,
     journal,
@@ -496,3 +498,14 @@ def test_invalid_archive_is_refused(commands: str, tmp_path: Path) -> None:
     packed = archive(tmp_path, commands)
     with pytest.raises(Refusal, match="the archive"):
         unpack(packed, ID, tmp_path / "out")
+
+
+@pytest.mark.parametrize(("action", "operands"), [("run", []), ("after", ["0123456789ab"])])
+def test_command_reaches_the_application_with_its_options(monkeypatch, action, operands):
+    commands_run = []
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    for name in ("host", "settings"):
+        monkeypatch.setattr(commands, name, MagicMock())
+    monkeypatch.setattr(commands, action, lambda *arguments: commands_run.append(arguments[-1]) or 0)
+    assert commands.run_action(commands.parsed([action, *operands, "python", "-V"]), action) == 0
+    assert commands_run == [["python", "-V"]]
