@@ -101,7 +101,7 @@ def _required(
     wanted: list[Wanted], packages: Mapping[str, list[Package]], python: str | None
 ) -> list[Package]:
     """Returns the wanted packages and their transitive dependencies."""
-    pending = [package for package in wanted if _applies(package, python, frozenset())]
+    pending = [package for package in wanted if _is_required(package, python, frozenset())]
     extras: dict[str, frozenset[str]] = {}
     chosen: dict[str, list[Package]] = {}
     while pending:
@@ -115,11 +115,11 @@ def _required(
             dependency.name, _matching(packages[dependency.name], dependency, python)
         ):
             others = _dependencies(package.get("dependencies", {}))
-            pending += [other for other in others if _applies(other, python, extras[dependency.name])]
+            pending += [other for other in others if _is_required(other, python, extras[dependency.name])]
     return [package for name in sorted(chosen) for package in chosen[name]]
 
 
-def _applies(wanted: Wanted, python: str | None, extras: frozenset[str]) -> bool:
+def _is_required(wanted: Wanted, python: str | None, extras: frozenset[str]) -> bool:
     try:
         return _applies(wanted.marker, python, extras) and (python is None or allows(wanted.python, python))
     except InvalidMarker:
@@ -153,7 +153,7 @@ def _matching(versions: list[Package], wanted: Wanted, python: str | None) -> li
         marker = package.get("markers", "")
         marker = marker.get("main", "") if isinstance(marker, dict) else marker
         limits = Wanted(wanted.name, marker=marker, python=package.get("python-versions", "*"))
-        if _applies(limits, python, frozenset()):
+        if _is_required(limits, python, frozenset()):
             matching.append(package)
     return ([package for package in matching if allows(wanted.versions, package["version"])] or matching)[-1:]
 
