@@ -16,7 +16,7 @@ SOURCES = Path(bulkhead.node.__file__).parent
 PROGRAMS = "/usr/local/lib/bulkhead"
 PACKAGE = "bulkhead/node"
 SENT_ONLY = "probes"  # operations send these over SSH
-ALSO_INSTALLED = ("__init__.py", "logins.py", "node.py")  # the probes that node/metrics imports
+ALSO_INSTALLED = ("__init__.py", "busy.py", "logins.py", "node.py")  # the probes that node/metrics imports
 
 # Installing any program replaces the entire package. A service must restart only if a module that it loads
 # has changed, so its launcher contains a digest of those modules.

@@ -53,6 +53,13 @@ def test_a_program_runs_with_nothing_but_the_installed_package(tmp_path: Path) -
     assert "return a server to service" in shown.stdout
 
 
+def test_installed_modules_import_only_installed_ones() -> None:
+    installed = {NODE / name for name in plugin.modules()}
+    seen: set[str] = set()
+    needed = {path for file in installed for _, path in probes.imported(file.read_text(), NODE, seen)}
+    assert needed - installed == set()
+
+
 def test_launcher_changes_only_with_the_modules_it_loads(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
