@@ -15,6 +15,15 @@ def token() -> str:
     return api_token()
 
 
+@pytest.fixture(autouse=True)
+def fail_back_after_a_failure(request, fab) -> Iterator[None]:  # type: ignore[no-untyped-def]  # as below
+    """A VIP that has moved fails one test, and with it the run, but not all later tests."""
+    failures = request.session.testsfailed
+    yield
+    if request.session.testsfailed > failures:
+        fab("lb.failback", "--drain-deadline=2", "--yes")
+
+
 @pytest.fixture
 def nodes(inventory, fab) -> Iterator[Nodes]:  # type: ignore[no-untyped-def]  # fixtures of another conftest
     lab_nodes = Nodes(str(inventory.variables["lab_name"]))
