@@ -16,7 +16,7 @@ def token() -> str:
 
 
 @pytest.fixture(autouse=True)
-def fail_back_after_a_failure(request, fab) -> Iterator[None]:  # type: ignore[no-untyped-def]  # as below
+def fail_back_after_a_failure(request, fab):
     """A VIP that has moved fails one test, and with it the run, but not all later tests."""
     failures = request.session.testsfailed
     yield
