@@ -66,6 +66,7 @@ def test_refusal_of_root_has_a_command_that_creates_a_user(reader: Reader) -> No
     (command,) = re.findall(r"^ +(ssh .*)", refusal, re.MULTILINE)
     reader.follow([command.replace("ssh ", "ssh -o StrictHostKeyChecking=accept-new ", 1)])
     assert on_machine("whoami") == "root"
+    on_machine("loginctl enable-linger deploy")  # an emulated login would spend 10 s on the user's systemd
 
 
 def test_tutorial_ends_with_a_trusted_site(reader: Reader) -> None:

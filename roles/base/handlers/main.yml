@@ -1,8 +1,11 @@
 ---
+# A socket-activated sshd dies of a reload, because systemd still holds its port. A restart keeps the sessions.
 - name: Reload sshd
-  ansible.builtin.systemd_service:
-    name: ssh.service
-    state: reloaded
+  ansible.builtin.shell:
+    cmd: >-
+      if systemctl --quiet is-active ssh.socket; then systemctl try-restart ssh.service;
+      else systemctl reload-or-restart ssh.service; fi
+  changed_when: true
 
 - name: Restart the journal
   ansible.builtin.systemd_service:
