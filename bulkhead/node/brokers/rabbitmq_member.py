@@ -195,7 +195,9 @@ def is_drained(seen: dict[str, Any]) -> bool:
 
 
 def is_open() -> bool:
-    return bool(run("ss", "--no-header", "--listening", "--tcp", "sport = :5671").stdout.strip())
+    """Whether the broker listens for clients. On a shared host, HAProxy has this port on another address."""
+    sockets = run("ss", "--no-header", "--listening", "--tcp", "--extended", "sport = :5671").stdout
+    return f"uid:{run('id', '--user', 'rabbitmq').stdout.strip()}" in sockets.split()
 
 
 def attend() -> str:
