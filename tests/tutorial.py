@@ -36,6 +36,7 @@ class Reader:
 
     def __init__(self, home: Path, pebble: Pebble, addresses: Sequence[str], command_seconds: int) -> None:
         self.home, self.pebble, self.command_seconds = home, pebble, command_seconds
+        self.variables = pebble.variables()  # added to a new project
         self.directory = home / "work"
         self.directory.mkdir()
         programs = Path(sys.executable).parent
@@ -85,4 +86,4 @@ class Reader:
             print(f"({time.monotonic() - started:.0f} s)")
             if arguments[1] == "new":
                 variables = self.directory / arguments[2] / "inventories/production/group_vars/all"
-                (variables / "pebble.yml").write_text(yaml.safe_dump(self.pebble.variables()))
+                (variables / "pebble.yml").write_text(yaml.safe_dump(self.variables))

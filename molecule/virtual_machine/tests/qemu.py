@@ -80,7 +80,7 @@ def qemu(accelerator: str) -> Iterator[subprocess.Popen[bytes]]:
     options = {
         "accel": accelerator,
         "cpu": "host" if accelerator == "kvm" else "Nehalem",  # emulated vector instructions are slow
-        "smp": "2",
+        "smp": "2" if accelerator == "kvm" else "1",  # emulated cores wait for each other
         "m": "4096",
         "display": "none",
         "serial": f"file:{CONSOLE}",

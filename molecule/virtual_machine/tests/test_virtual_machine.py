@@ -42,7 +42,9 @@ def reader(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Reader]:
     pebble.start()
     pebble.point(DOMAIN, [ADDRESS])
     with running(DOMAIN):
-        yield Reader(home, pebble, [ADDRESS], command_seconds=3 * 3600)
+        reader = Reader(home, pebble, [ADDRESS], command_seconds=3 * 3600)
+        reader.environment["ANSIBLE_TIMEOUT"] = "300"  # for emulation
+        yield reader
 
 
 def wait_until_serving(reader: Reader) -> dict:
