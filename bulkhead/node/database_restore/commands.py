@@ -11,6 +11,7 @@
     database-restore drill --marker-seconds S [--id ID] [--scheduled] [--in-background]
     database-restore discard [--force]   deletes the data of this host's member, so that Patroni clones it
     database-restore forget         deletes what Patroni keeps in etcd about the cluster before the restore
+        [--exclusive]               also keeps members that the restore could not stop from being promoted
     database-restore may-bootstrap [--all-empty]   refuses if a new database would replace one with backups
     database-restore adopt          makes the repositories accept a new database (on the primary)
 
@@ -194,6 +195,7 @@ def main(arguments: list[str]) -> int:
     for action in SIMPLE:
         actions.add_parser(action)
     actions.choices["source"].add_argument("target")
+    actions.choices["forget"].add_argument("--exclusive", action="store_true")
     actions.choices["discard"].add_argument("--force", action="store_true")
     actions.choices["may-bootstrap"].add_argument("--all-empty", action="store_true")
     subparser = actions.add_parser("drill")
@@ -263,7 +265,8 @@ def _simple(options: argparse.Namespace) -> int:
             case "discard":
                 host.discard(place, force=options.force)
             case "forget":
-                print(*forget(place.patroni, host.system_id(place)))
+                timeline = host.control(place)["Latest checkpoint's TimeLineID"] if options.exclusive else 0
+                print(*forget(place.patroni, host.system_id(place), int(timeline)))
             case "may-bootstrap":
                 if objection := bootstrap.objection(place, all_empty=options.all_empty):
                     raise host.HostError(objection)

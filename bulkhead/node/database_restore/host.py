@@ -25,8 +25,8 @@ SECONDS = 100
 LIVE_SOCKET = Path("/run/postgresql")
 MARKER = "/usr/local/lib/bulkhead/marker.sql"
 # The version of this program's interface, reported by `look`. 2: `source`, `survey`, `finish-stop`, and
-# logins after a restore.
-FORMAT = 2
+# logins after a restore. 3: `forget --exclusive`.
+FORMAT = 3
 # PostgreSQL's archiver gets this long after the shutdown checkpoint. It would try a dead repository for
 # minutes.
 ARCHIVER_SECONDS = 5

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from typing import Any
 
@@ -11,11 +12,27 @@ ANSWER_SECONDS = 10
 # The cluster's settings and its identity stay the same. The rest would keep the restored member from becoming
 # the primary: the synchronous members, the last WAL position and the leader key.
 KEPT = ("config", "initialize")
+# Our own key. A member on an earlier timeline than its value has missed a restore (postgres_watch.py).
+RESTORED_TIMELINE = "restored_timeline"
 
 
-def forget(settings: Mapping[str, Any], system_id: str | None = None) -> list[str]:
-    """Deletes the keys, and returns their names. With `system_id`, also the identity of another database."""
+def forget(
+    settings: Mapping[str, Any], system_id: str | None = None, exclusive_timeline: int = 0
+) -> list[str]:
+    """Deletes the keys, and returns their names. With `system_id`, also the identity of another database.
+
+    With `exclusive_timeline`, which is this member's, no other can become the first primary.
+    """
     gateway, prefix, keys = _keys(settings)
+    if exclusive_timeline:
+        # Only members of `failsafe` can be elected, and they compare their WAL only with those of `sync`.
+        for name, value in {
+            "failsafe": {settings["name"]: f"https://{settings['restapi']['connect_address']}/patroni"},
+            "sync": {"leader": settings["name"], "quorum": 0, "sync_standby": None},
+            RESTORED_TIMELINE: exclusive_timeline,
+        }.items():
+            gateway.call("kv/put", key=encode(f"{prefix}{name}"), value=encode(json.dumps(value)))
+            keys.pop(name, None)
     is_other = system_id is not None and keys.get("initialize", system_id) != system_id
     old = [name for name in keys if name not in KEPT or (is_other and name == "initialize")]
     for name in old:

@@ -3,7 +3,8 @@
 A standby cannot catch up once the primary has removed the WAL that it needs next, and Patroni leaves it
 running or starting forever. This program first lets it fetch the WAL from the archive. If that does not help,
 it has Patroni re-clone the member, one member at a time. It does not while Patroni is paused, or if the
-member has WAL that the primary's history lacks: that may be the last copy of a row.
+member has WAL that the primary's history lacks: that may be the last copy of a row. A member that has missed
+a restore is re-cloned anyway, because the operator has discarded its rows.
 
 For `bulkhead status`, it writes facts to STATE that Patroni does not report: why a member does not stream,
 a clone's progress, whether an import is unfinished, and which members have every acknowledged row when there
@@ -30,6 +31,7 @@ from typing import Any, NoReturn
 import psycopg2
 import yaml
 
+from bulkhead.node.database_restore.patroni_state import RESTORED_TIMELINE
 from bulkhead.node.databases.wal_guard import MEGABYTE, WalGuard
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode
 from bulkhead.node.files import replace
@@ -130,10 +132,19 @@ class Patroni:
 
     def synchronous(self) -> Any:
         """Patroni's record of the last primary and of the standbys that vote with it, from etcd."""
+        return self._read("sync")
+
+    def has_missed_restore(self, member: dict[str, Any]) -> bool:
+        try:
+            return bool(self._read(RESTORED_TIMELINE) > max(self.positions(member))[0])
+        except EXPECTED:  # usually, there is no such key
+            return False
+
+    def _read(self, name: str) -> Any:
         etcd = self.settings["etcd3"]
         gateway = Gateway(etcd["hosts"][0], etcd["cacert"], ANSWER_SECONDS)
         gateway.sign_in(etcd["username"], etcd["password"])
-        key = f"{self.settings['namespace']}{self.settings['scope']}/sync"
+        key = f"{self.settings['namespace']}{self.settings['scope']}/{name}"
         return json.loads(decode(gateway.call("kv/range", key=encode(key))["kvs"][0]["value"]))
 
     def positions(self, member: dict[str, Any]) -> list[Position]:
@@ -220,6 +231,9 @@ class Watch:
         if time.monotonic() < self._settled_at:
             return {}
         self._unlock()
+        if patroni.has_missed_restore(member):
+            self._error = "it has the data from before a restore"
+            return {"error": self._error, "not_cloned": self._clone(patroni, leader)}
         error = last_error()
         self._error = error or self._error
         facts = {"error": self._error}
@@ -230,13 +244,14 @@ class Watch:
             self._settled_at = time.monotonic() + 2 * FRESH_SECONDS
             return {}
         if CANNOT_CATCH_UP.search(error):
-            facts["not_cloned"] = self._clone(patroni, member, leader)
+            has_diverged = has_own_rows(
+                patroni.positions(member), leader["timeline"], patroni.ask("/history")
+            )
+            facts["not_cloned"] = "own rows" if has_diverged else self._clone(patroni, leader)
         return facts
 
-    def _clone(self, patroni: Patroni, member: dict[str, Any], leader: dict[str, Any]) -> str:
+    def _clone(self, patroni: Patroni, leader: dict[str, Any]) -> str:
         """Has Patroni clone this member, or returns why not."""
-        if has_own_rows(patroni.positions(member), leader["timeline"], patroni.ask("/history")):
-            return "own rows"
         self._lock = patroni.session(leader)
         with self._lock.cursor() as cursor:
             cursor.execute(LOCK)

@@ -246,8 +246,7 @@ def main(arguments: list[str]) -> int:
             with suppress(psycopg2.Error), _cursor() as cursor:  # the next round tries again
                 cursor.execute(MARK_BACKED_UP)
     # `bulkhead status` reports the error. A failed unit would be a second finding.
-    is_enough = any(succeeded) if options.what == BEFORE_RESTORE else all(succeeded)
-    return 0 if is_due or is_enough else 1
+    return 0 if is_due or any(succeeded) else 1
 
 
 def _refuse(reason: str) -> int:

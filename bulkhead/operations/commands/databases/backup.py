@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 
 from bulkhead.cluster import backups
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.waiting import poll_until, retry_until
-from bulkhead.errors import CancelledError, FailedError, RefusedError
+from bulkhead.config.inventory import Inventory
+from bulkhead.errors import CancelledError, FailedError, RefusedError, UnreachableError
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases.members import STATUS, Members, RealMembers, cluster_of, require
 from bulkhead.status.units import byte_count, duration
@@ -32,7 +34,16 @@ def operate(operation: Operation, connections: Connections, *, is_full: bool = F
         members = RealMembers(operation.inventory, connections, actions)
         before = begin(operation, members, "full" if is_full else "incr")
     if before is not None:
-        follow(operation, members, before)
+        follow(operation, members, before, partial(_is_down, operation.inventory, connections))
+
+
+def _is_down(inventory: Inventory, connections: Connections, repository: str) -> bool:
+    try:
+        if repository in inventory.everyone:  # not a bucket
+            connections.run(inventory.host(repository), "true", sudo=False)
+    except UnreachableError:
+        return True
+    return False
 
 
 def begin(operation: Operation, members: Members, kind: str) -> Labels | None:
@@ -56,7 +67,9 @@ def begin(operation: Operation, members: Members, kind: str) -> Labels | None:
     return _labels(repositories)
 
 
-def follow(operation: Operation, members: Members, before: Labels) -> None:
+def follow(
+    operation: Operation, members: Members, before: Labels, is_down: Callable[[str], bool] = lambda _: False
+) -> None:
     """Waits for the backup to finish."""
     started = reported = time.monotonic()
     repositories: tuple[backups.Repository, ...] = ()
@@ -91,9 +104,12 @@ def follow(operation: Operation, members: Members, before: Labels) -> None:
         ) from None
     except RefusedError as error:
         raise FailedError(f"{error.message} The backup's result is unknown.", hint=error.hint) from None
-    if failed := next((repository for repository in repositories if repository.error), None):
-        raise FailedError(f"The backup to {failed.name} failed: {failed.error}.", hint=STATUS)
-    for repository in repositories:
+    succeeded = [repository for repository in repositories if not repository.error]
+    for failed in (repository for repository in repositories if repository.error):
+        if not (succeeded and is_down(failed.name)):
+            raise FailedError(f"The backup to {failed.name} failed: {failed.error}.", hint=STATUS)
+        operation.say(f"Left out the repository on {failed.name}, which is unreachable.")
+    for repository in succeeded:
         last = repository.backups[-1]
         operation.say(
             f"{repository.name} has backup {last.label} ({byte_count(last.repository_bytes)}) "

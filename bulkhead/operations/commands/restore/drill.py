@@ -28,7 +28,7 @@ def operate(operation: Operation, connections: Connections, host: str | None) ->
     with operation.locked(connections) as actions:
         databases = RealDatabases(inventory, connections, actions)
         primary = databases.leader()
-        host = host or next((name for name in reversed(hosts) if name != primary), primary)
+        host = host or next((name for name in reversed(databases.reachable()) if name != primary), primary)
         if host is None:
             raise RefusedError("No database host is available.", hint="See why: bulkhead status")
         operation.say(

@@ -54,7 +54,10 @@ def operate(operation: Operation, connections: Connections, request: RestoreRequ
         raise SettingsError("Pass exactly one of --to, --resume and --back.", hint=EXAMPLE)
     with operation.locked(connections) as actions:
         past = past_operations(inventory, connections)
-        run(operation, RealDatabases(inventory, connections, actions), request, past)
+        databases = RealDatabases(inventory, connections, actions)
+        if request.to is None and (interrupted := history.progress(past)):
+            databases.leave_out(interrupted.plan.absent)
+        run(operation, databases, request, past)
         if not operation.dry_run and operation.name.startswith(RESTORE):  # a recovery deploys a release next
             clients.record_release(inventory, connections, past, operation.say)
 
@@ -110,13 +113,22 @@ def _start_restore(
             "Patroni is paused, so it would not start the restored database.",
             hint=f"On {paused}, run: sudo patronictl resume --wait",
         )
+    absent = getattr(databases, "absent", ())  # not part of the released protocol
+    if absent and (older := [member.host for member in members.values() if member.format < 3]):
+        raise RefusedError(
+            f"{listed(absent)} cannot be reached, and {listed(older)} cannot restore without it yet.",
+            hint="Bring it back, or replace it: bulkhead host.replace HOST",
+        )
     host = plan.target_host(members)
     source, is_archived = choose_source(
         databases, members, host, moment, past, archives=not operation.dry_run, may_lose=request.no_backup
     )
     planned = plan.plan_for(secrets.token_hex(4), moment, members, source)
     planned = replace(
-        planned, unarchived=planned.leader is not None and not is_archived, recovers=request.recovers
+        planned,
+        unarchived=planned.leader is not None and not is_archived,
+        recovers=request.recovers,
+        absent=absent,
     )
     migrations = []
     if moment and host.format >= 2:
@@ -298,6 +310,8 @@ def _restore(operation: Operation, databases: Databases, planned: RestorePlan, j
     if not planned.recovers and planned.repository and (login := databases.log_in()):
         operation.say(f"{login} logs in with the application's settings.")
     operation.say(f"Restored PostgreSQL to {planned.target} on {listed(planned.members)}.")
+    if planned.absent:
+        operation.say(f"Left out {listed(planned.absent)}, which gets the restored data when it returns.")
 
 
 def reached(planned: RestorePlan, result: Mapping[str, Any]) -> list[str]:

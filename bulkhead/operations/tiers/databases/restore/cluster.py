@@ -113,18 +113,21 @@ class RealDatabases(Remote):
         super().__init__(inventory, connections, actions, fencing.members(inventory, connections))
         self.connections = connections
         self._started: dict[str, float] = {}  # when this operation started Patroni
+        self.absent: tuple[str, ...] = ()  # unreachable members that the restore goes on without
 
     def inspect(self) -> Mapping[str, DatabaseHost]:
         nodes = self._nodes()
         unreachable = [node for node in nodes.values() if node.unreachable is not None]
-        if unreachable:
+        # Once the primary has dropped a member, that one cannot be promoted while the others are stopped.
+        has_primary = any(node.patroni and node.patroni.writable for node in nodes.values())
+        if unreachable and (not has_primary or any(node.host in _members(nodes) for node in unreachable)):
             raise RefusedError(
                 f"{listed(node.host for node in unreachable)} cannot be reached "
-                f"({unreachable[0].unreachable}). A restore "
-                "must stop every member, or that one could become the primary again with the old data.",
-                hint=f"Bring it back ({ssh_command(self._hosts[unreachable[0].host])}), or rebuild it. For "
-                "other losses, see docs/disaster-recovery.md.",
+                f"({unreachable[0].unreachable}), and could still become the primary with the old data.",
+                hint="If it has just failed, try again in a minute. Otherwise bring it back "
+                f"({ssh_command(self._hosts[unreachable[0].host])}), or see docs/disaster-recovery.md.",
             )
+        self.leave_out([node.host for node in unreachable])
         reports = self.connections.map_hosts(
             self._hosts.values(), lambda host: self._query(host.name, "look")
         )
@@ -134,6 +137,9 @@ class RealDatabases(Remote):
                 raise report
             members[name] = member_of(nodes[name], report, _members(nodes))
         return members
+
+    def leave_out(self, hosts: Sequence[str]) -> None:
+        self.absent += tuple(host for host in hosts if self._hosts.pop(host, None))
 
     def member(self, host: str) -> DatabaseHost:
         nodes = self._nodes()
@@ -234,7 +240,7 @@ class RealDatabases(Remote):
         return state
 
     def forget(self, host: str) -> None:
-        self._act(host, f"{POSTGRES} {PROGRAM} forget", 60)
+        self._act(host, f"{POSTGRES} {PROGRAM} forget{' --exclusive' if self.absent else ''}", 60)
 
     def start(self, host: str) -> None:
         self._started[host] = time.monotonic()
@@ -285,6 +291,9 @@ class RealDatabases(Remote):
 
     def remove(self, host: str, kind: str) -> None:
         self._act(host, f"{PROGRAM} remove {kind}", STOP_SECONDS)
+
+    def reachable(self) -> list[str]:
+        return [name for name, node in self._nodes().items() if node.unreachable is None]
 
     def leader(self) -> str | None:
         primaries = [name for name, node in self._nodes().items() if node.patroni and node.patroni.writable]

@@ -55,6 +55,7 @@ class RestorePlan:
     latest: bool = False  # to the end of the archive, of which `at` is an estimate
     unarchived: bool = False  # the current data cannot be archived, and the operator accepts its loss
     recovers: bool = False  # a stage of `bulkhead recover`, which converges and checks the other tiers next
+    absent: tuple[str, ...] = ()  # unreachable members, which discard their data when they return
 
     @property
     def members(self) -> tuple[str, ...]:
@@ -71,11 +72,12 @@ class RestorePlan:
         return "the last archived commit" if self.latest else str(moment_of(self.at))
 
     def recorded(self) -> dict[str, Any]:
-        return asdict(self)
+        # Older versions reject unknown fields.
+        return {name: value for name, value in asdict(self).items() if value or name != "absent"}
 
     @classmethod
     def of(cls, recorded: Mapping[str, Any]) -> RestorePlan:
-        return cls(**{**recorded, "others": tuple(recorded["others"])})
+        return cls(**{**recorded, **{name: tuple(recorded.get(name, ())) for name in ("others", "absent")}})
 
 
 def make_plan(
@@ -178,6 +180,10 @@ def lines(
         "returns errors during that time",
         f"  order       stop {listed(plan.members)}; restore {plan.host}, which becomes the primary"
         + (f"; clone {' and then '.join(plan.others)} from it" if plan.others else ""),
+    ]
+    plan_lines += [
+        f"  left out    {host} is unreachable; it gets the restored data when it returns"
+        for host in plan.absent
     ]
     if plan.unarchived:
         plan_lines.append(
