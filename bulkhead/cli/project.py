@@ -16,6 +16,8 @@ from bulkhead.terminal.screen import operation
     network="Network between the hosts, such as 10.0.0.0/16. Default: their shared private one.",
     uploads="Bucket for the application's uploads, as https://ENDPOINT/BUCKET.",
     yes="Trust unknown SSH host keys without asking.",
+    notify="Who gets alerts: an email address, a webhook's URL, or slack, webhook or pagerduty.",
+    smtp="Mail server for --notify, as [USER@]HOST[:PORT].",
 )
 def new(
     _context: Context,
@@ -27,11 +29,13 @@ def new(
     network: str | None = None,
     uploads: str | None = None,
     yes: bool = False,
+    notify: str | None = None,
+    smtp: str | None = None,
 ) -> None:
     """Create a project: inventory, application description and secrets."""
     from bulkhead.projects.new.run import Request, operate
 
-    operate(Request(directory, hosts, domain, app, app_directory, network, uploads, yes))
+    operate(Request(directory, hosts, domain, app, app_directory, network, uploads, yes, notify, smtp))
 
 
 new.short_flags = {"hosts": []}  # -h is help

@@ -52,11 +52,22 @@ class Webhook(AlertReceiver):
     kind: Literal["webhook"]
 
 
+class PagerDuty(AlertReceiver):
+    kind: Literal["pagerduty"]
+    url: Annotated[str, form(r"https?://[\w.:/-]+", "a URL")] = Field(
+        "https://events.pagerduty.com/v2/enqueue", description="The Events API of your service region."
+    )
+
+
 class Heartbeat(Receiver):
     kind: Literal["heartbeat"]
 
 
-AnyReceiver = Annotated[Email | Slack | Webhook | Heartbeat, Field(discriminator="kind")]
+AnyReceiver = Annotated[Email | Slack | Webhook | PagerDuty | Heartbeat, Field(discriminator="kind")]
+
+
+# What a receiver's entry in monitor_secrets is, if not a URL.
+SECRET_KINDS = {"email": "SMTP password", "pagerduty": "integration key"}
 
 
 class Receivers(Model):

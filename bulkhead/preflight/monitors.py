@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 from bulkhead.config import alert_rules
 from bulkhead.config.monitoring import RECEIVERS, SECRETS, endpoints_of
 from bulkhead.config.problem import Problem, listed, shown
-from bulkhead.config.receivers import Email, Receivers
+from bulkhead.config.receivers import SECRET_KINDS, Email, Receivers
 from bulkhead.config.schema import plain, problems_with
 from bulkhead.config.tiers import TIERS
 from bulkhead.preflight.cluster import Cluster
@@ -40,9 +40,8 @@ def _receivers(cluster: Cluster, host: str) -> Iterator[Problem]:
         yield from problems
     elif not cluster.is_broken(SECRETS):
         for name, receiver in Receivers.model_validate(plain(variables)).monitor_receivers.items():
-            is_email = isinstance(receiver, Email)
             if not isinstance(receiver, Email) or receiver.user:
-                yield from _secret(cluster, name, secrets.get(name), "SMTP password" if is_email else "URL")
+                yield from _secret(cluster, name, secrets.get(name), SECRET_KINDS.get(receiver.kind, "URL"))
 
 
 def _secret(cluster: Cluster, name: str, secret: Any, kind: str) -> Iterator[Problem]:
@@ -53,12 +52,12 @@ def _secret(cluster: Cluster, name: str, secret: Any, kind: str) -> Iterator[Pro
         yield Problem(path, f"the {kind} of the receiver {name} is missing", path, hint)
     elif not isinstance(secret, str) or not secret.isprintable():
         yield Problem(cluster.where(path, secret), "must be one line of text", path, "Put it in quotes.")
-    elif kind == "URL" and not _is_url(secret):
+    elif kind == "URL" and not is_url(secret):
         message = "must be a URL that starts with https:// or http://, in ASCII and without spaces"
         yield Problem(cluster.where(path, secret), message, path, "Correct it in the environment's vault.")
 
 
-def _is_url(text: str) -> bool:
+def is_url(text: str) -> bool:
     try:
         url = urlsplit(text)
         has_server = bool(url.hostname) and url.port != 0
@@ -76,7 +75,7 @@ def _rules(cluster: Cluster, host: str) -> Iterator[Problem]:
             hint = "List files in Prometheus's format, relative to the project."
             yield Problem(cluster.where("monitor_rule_files", files), str(error), "monitor_rule_files", hint)
     url = cluster.hosts[host].get("monitor_source_url")
-    if url and isinstance(url, str) and (not _is_url(url) or "{" in url):
+    if url and isinstance(url, str) and (not is_url(url) or "{" in url):
         message = f"must be a URL that starts with https:// or http://, not {shown(plain(url))}"
         yield Problem(cluster.where("monitor_source_url", url), message, url, "Correct it, or remove it.")
     disabled = cluster.hosts[host].get("monitor_disabled_alerts")

@@ -83,6 +83,8 @@ def choose_hosts(state: Path, count: int | None, *, volumes: bool = False) -> No
     is_light = count in light_lab.HOST_COUNTS
     if count and is_light:
         light_lab.require_memory(count, len(existing))
+    hosts_file = directory / "hosts.yml"
+    has_monitors = not (existing and hosts_file.is_file()) or "monitors:" in hosts_file.read_text()
     if directory.is_dir():
         shutil.rmtree(directory)
     (state / LIGHT_SETTINGS).unlink(missing_ok=True)
@@ -96,7 +98,8 @@ def choose_hosts(state: Path, count: int | None, *, volumes: bool = False) -> No
         hosts = {name: _host(number) for number, name in enumerate(layout.host_names(count), start=1)}
         application = inventory_files.variable(lab_sources(state), "application")
         described = application if isinstance(application, dict) else {}  # preflight reports any other value
-        (directory / "hosts.yml").write_text(layout.hosts_file(hosts, described))
+        monitors = layout.monitors_for(hosts, described) if count > 1 and has_monitors else []
+        (directory / "hosts.yml").write_text(layout.hosts_file(hosts, described, monitors))
         (directory / "group_vars/all/firewall.yml").write_text("---\nfirewall_enabled: true\n")
 
 

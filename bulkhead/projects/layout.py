@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import yaml
+
+from bulkhead.config import memory, sizes
+from bulkhead.config.defaults import completed
 
 HOST_COUNTS = (1, 3)
 # An optional tier, and the fields of a description that need it.
@@ -26,10 +29,31 @@ def groups_for(application: Mapping[str, Any]) -> list[str]:
     return ["load_balancers", "app_servers", "databases", *optional]
 
 
-def hosts_file(hosts: Mapping[str, Mapping[str, Any]], application: Mapping[str, Any]) -> str:
+def needed_memory(application: Mapping[str, Any], *more_groups: str) -> int:
+    """Megabytes of a host, with the smallest pools and queues."""
+    groups = [*groups_for(application), *more_groups]
+    node = sizes.HostCapacity(0, pools=True, queues="workers" in groups)
+    smallest = completed(application, lambda: frozenset({node}))
+    own = 2 * sum(sizes.twice(smallest, node).values()) + sum(sizes.once(smallest, node).values())
+    tiers = [
+        record.minimum for name, record in memory.consumers(groups).items() if name != memory.APPLICATION
+    ]
+    return own + sum(tiers) + memory.SYSTEM_MEGABYTES
+
+
+def monitors_for(hosts: Mapping[str, Mapping[str, Any]], application: Mapping[str, Any]) -> list[str]:
+    """The last two hosts that have enough memory."""
+    needed = needed_memory(application, "monitors")
+    return [name for name, own in hosts.items() if own.get("node_memory_megabytes", 0) >= needed][-2:]
+
+
+def hosts_file(
+    hosts: Mapping[str, Mapping[str, Any]], application: Mapping[str, Any], monitors: Sequence[str] = ()
+) -> str:
     """The text of hosts.yml, from the variables of each host."""
-    # The last host builds, because the first two store the backups.
-    groups = {group: list(hosts) for group in groups_for(application)} | {"builders": list(hosts)[-1:]}
+    # Builds prefer the last host, because the first two store the backups.
+    groups = {group: list(hosts) for group in groups_for(application)} | {"builders": list(hosts)[::-1]}
+    groups |= {"monitors": list(monitors)} if monitors else {}
     lines = ["---", "all:", "  hosts:"]
     lines += [f"    {name}: {inline(dict(variables))}" for name, variables in hosts.items()]
     lines.append("  children:")

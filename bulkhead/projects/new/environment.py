@@ -13,6 +13,7 @@ from bulkhead.projects import layout
 from bulkhead.projects.inspection.files import UPLOADS
 
 NAME = "production"
+RECEIVER = "team"
 DIRECTORY = f"inventories/{NAME}"
 
 
@@ -43,10 +44,23 @@ class Environment:
     application: Mapping[str, Any]
     domains: Sequence[str]
     bucket: Mapping[str, Any] | None
+    receiver: Mapping[str, Any] | None = None
 
     @property
     def hosts(self) -> dict[str, NewHost]:
         return dict(zip(layout.host_names(len(self.members)), self.members, strict=True))
+
+    @property
+    def monitors(self) -> list[str]:
+        """A single host cannot report its own failure, so it has one only on request."""
+        hosts = {name: member.variables() for name, member in self.hosts.items()}
+        return layout.monitors_for(hosts, self.application) if len(hosts) > 1 or self.receiver else []
+
+    @property
+    def monitor_requirement(self) -> str:
+        return (
+            f"A host with a monitor needs {layout.needed_memory(self.application, 'monitors')} MB of memory."
+        )
 
     @property
     def lacks_uploads_mount(self) -> bool:
@@ -57,7 +71,7 @@ class Environment:
         """By path in the project."""
         hosts = {name: member.variables() for name, member in self.hosts.items()}
         return {
-            f"{DIRECTORY}/hosts.yml": layout.hosts_file(hosts, self.application),
+            f"{DIRECTORY}/hosts.yml": layout.hosts_file(hosts, self.application, self.monitors),
             f"{DIRECTORY}/group_vars/all/environment.yml": "\n".join(self._settings()) + "\n",
         }
 
@@ -67,6 +81,10 @@ class Environment:
         if self.domains:
             yield f"public_names: {layout.inline(list(self.domains))}"
             yield "acme_enabled: true  # certificates from Let's Encrypt; this accepts its terms of service"
+        if self.monitors:
+            receivers = {RECEIVER: dict(self.receiver)} if self.receiver else {}
+            yield f"monitor_receivers: {layout.inline(receivers)}  # who gets the alerts (docs/monitoring.md)"
+            yield "monitor_retention_megabytes: 2048  # the disk is shared with the database"
         if self.bucket:
             yield from (f"uploads_s3: {layout.inline(dict(self.bucket))}", "volumes: []")
         elif self.lacks_uploads_mount and len(self.members) == 1:
@@ -77,6 +95,8 @@ class Environment:
             addresses = f"public {member.public_address}, internal {member.node_address}"
             yield f"  {name}  {member.memory_megabytes} MB, {addresses}"
         yield f"  tiers  {', '.join(layout.groups_for(self.application))}"
+        if self.monitors:
+            yield f"         and monitors on {listed(self.monitors)}"
 
     def notes(self) -> Iterator[str]:
         if len(self.members) == 1:
@@ -88,6 +108,14 @@ class Environment:
                 f"Uploads FAIL until the hosts share storage for them. Mount it at {path_of(UPLOADS)} on "
                 "each host, or set `uploads_s3` to a bucket (docs/files.md)."
             )
+        if len(self.members) > 1 and len(self.monitors) < 2:
+            yield f"Without two monitors, a dead host may go unnoticed. {self.monitor_requirement}"
+        if self.receiver:
+            yield f"After the converge, test the notifications: bulkhead --environment {NAME} alerts.test"
+        else:
+            yield "Nobody is notified of failures until you set up a receiver (docs/monitoring.md)."
+        if self.domains and len(self.members) > 1:
+            yield "A dead host stays in DNS until you set up DNS failover (docs/dns.md)."
         if self.domains:
             addresses = listed(member.public_address for member in self.members)
             yield f"Before you converge, point DNS for {listed(self.domains)} at {addresses}."

@@ -99,15 +99,15 @@ def _default_interfaces(choice: Addresses, hosts: Mapping[str, Facts]) -> int:
     )
 
 
-def internal_ports(application: Mapping[str, Any]) -> dict[int, str]:
+def internal_ports(application: Mapping[str, Any], *, has_monitors: bool = False) -> dict[int, str]:
     """The TCP ports on which the application's tiers accept each other, and their purposes."""
-    groups = [*groups_for(application), "builders"]
+    groups = [*groups_for(application), "builders", *["monitors"] * has_monitors]
     pools = [pool["port"] for pool in completed(application)["pools"].values()]
     purposes: dict[int, str] = {}
     for group in groups:
-        for port in TIERS[group].ports:
+        for port in TIERS[group].all_ports if has_monitors else TIERS[group].ports:
             # The application reaches the load balancers' ports on its own host.
-            is_local = group == "load_balancers" and group not in port.sources
+            is_local = group == "load_balancers" and {group, "monitors"}.isdisjoint(port.sources)
             if port.protocol == "tcp" and not is_local:
                 numbers = (
                     pools if port.variable == POOLS else range(port.first, (port.last or port.first) + 1)

@@ -13,8 +13,10 @@ from urllib.parse import parse_qs, urlsplit
 from bulkhead.config.backups import UploadsBucket
 from bulkhead.config.environment import SshAddress
 from bulkhead.config.inventory import Host
+from bulkhead.config.receivers import SECRET_KINDS, Email
 from bulkhead.config.schema import Model, problems_with
 from bulkhead.errors import SettingsError
+from bulkhead.preflight.monitors import is_url
 from bulkhead.projects.layout import HOST_COUNTS
 
 _DESTINATION = re.compile(
@@ -23,6 +25,7 @@ _DESTINATION = re.compile(
 _DOMAIN = re.compile(r"([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)+[a-z]([a-z0-9-]*[a-z0-9])?")
 # Secrets of the uploads bucket, and the environment variables that can provide them.
 BUCKET_KEYS = {"uploads_s3_key": "UPLOADS_ACCESS_KEY_ID", "uploads_s3_secret": "UPLOADS_SECRET_ACCESS_KEY"}
+NOTIFY_SECRET = "NOTIFY_SECRET"  # noqa: S105 - an environment variable
 
 
 class _Address(Model):
@@ -104,14 +107,69 @@ def bucket_keys() -> dict[str, str]:
     would put the operator's own keys on the hosts."""
     keys = {}
     for secret, variable in BUCKET_KEYS.items():
-        value = os.environ.get(variable, "")
-        if not value and sys.stdin.isatty():
-            with contextlib.suppress(EOFError):
-                value = getpass.getpass(f"{variable}: ")
-        keys[secret] = value.strip()
+        keys[secret] = _secret(variable, variable)
         if not re.fullmatch(r"[!-z~]+", keys[secret]):
             raise SettingsError(
                 f"--uploads needs a valid key in {variable}.",
                 hint=f"Set {' and '.join(BUCKET_KEYS.values())} to a key for this bucket only.",
             )
     return keys
+
+
+def receiver(notify: str, smtp: str | None) -> tuple[dict[str, Any], str]:
+    """An entry of `monitor_receivers` and its secret. No message quotes a value, which may be secret."""
+    secret = notify if "://" in notify else ""
+    if "@" in notify and not secret:
+        entry = _email(notify, smtp)
+        if "user" not in entry:
+            return entry, ""
+    elif smtp is not None:
+        raise SettingsError("--smtp needs an email address in --notify.", hint="Omit --smtp.")
+    elif secret:
+        entry = {"kind": "slack" if secret.startswith("https://hooks.slack.com/") else "webhook"}
+    elif notify in ("slack", "webhook", "pagerduty"):
+        entry = {"kind": notify}
+    else:
+        raise SettingsError(
+            "--notify is not an email address, a URL or a kind of receiver.",
+            hint="Write ops@example.org, https://..., slack, webhook or pagerduty.",
+        )
+    kind = SECRET_KINDS.get(entry["kind"], "URL")
+    secret = secret or _secret(NOTIFY_SECRET, f"{kind} for --notify")
+    if not secret or not secret.isprintable() or (kind == "URL" and not is_url(secret)):
+        raise SettingsError(
+            f"--notify needs a valid {kind}.", hint=f"Enter it at the prompt, or set {NOTIFY_SECRET}."
+        )
+    if re.search(r"\{[{%#]", secret):
+        raise SettingsError(
+            f"Ansible would read this {kind} as a template.",
+            hint="Omit --notify, and add it to the vault as `!unsafe 'text'` (docs/monitoring.md).",
+        )
+    return entry, secret
+
+
+def _email(notify: str, smtp: str | None) -> dict[str, Any]:
+    hint = "Example: --notify ops@example.org --smtp alerts@example.org@smtp.example.org:587"
+    match = re.fullmatch(r"((?P<user>[^:\s{]+)@)?(?P<server>[^:@]+)(:(?P<port>[0-9]+))?", smtp or "")
+    if not match:
+        raise SettingsError(
+            "Email needs a mail server: --smtp [USER@]HOST[:PORT], without a password.", hint=hint
+        )
+    recipients, user = [address.strip() for address in notify.split(",")], match["user"] or ""
+    sender = user if "@" in user else recipients[0]  # most servers accept only their own users' addresses
+    entry: dict[str, Any] = {"kind": "email", "to": recipients, "sender": sender, "server": match["server"]}
+    entry |= {"port": int(match["port"])} if match["port"] else {}
+    entry |= {"user": user} if user else {}
+    if problems := problems_with(Email, entry, ""):
+        field = problems[0].where
+        place = "Each address in --notify" if field.startswith("to") else f"The {field} in --smtp"
+        raise SettingsError(f"{place} {problems[0].what}.", hint=hint)
+    return entry
+
+
+def _secret(variable: str, prompt: str) -> str:
+    value = os.environ.get(variable, "")
+    if not value and sys.stdin.isatty():
+        with contextlib.suppress(EOFError):
+            value = getpass.getpass(f"{prompt}: ")
+    return value.strip()

@@ -17,13 +17,13 @@ from bulkhead.cluster.ssh_settings import route_to
 from bulkhead.config import places, secrets
 from bulkhead.config.filers import path_of
 from bulkhead.config.inventory import Host
-from bulkhead.errors import SettingsError
+from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.skeleton import playbooks
 from bulkhead.projects import files as project
 from bulkhead.projects.inspection import run as inspection
 from bulkhead.projects.inspection.files import UPLOADS
 from bulkhead.projects.new import host_keys, network, options, survey
-from bulkhead.projects.new.environment import DIRECTORY, NAME, Environment, NewHost
+from bulkhead.projects.new.environment import DIRECTORY, NAME, RECEIVER, Environment, NewHost
 
 
 @dataclass(frozen=True)
@@ -36,6 +36,8 @@ class Request:
     network: str | None = None
     uploads: str | None = None
     yes: bool = False
+    notify: str | None = None
+    smtp: str | None = None
 
 
 def operate(request: Request) -> None:
@@ -48,14 +50,21 @@ def operate(request: Request) -> None:
     domains = options.domains(request.domain) if request.domain is not None else []
     required_network = network.parse(request.network) if request.network is not None else None
     bucket = options.bucket(request.uploads) if request.uploads is not None else None
+    receiver, secret = options.receiver(request.notify, request.smtp) if request.notify else (None, "")
     files = _application_files(request, root)
     application = yaml.safe_load(files[inspection.FILE])["application"]
-    bucket_keys = _bucket_keys(application) if bucket else {}
+    given: dict[str, Any] = _bucket_keys(application) if bucket else {}
+    given |= {"monitor_secrets": {RECEIVER: secret}} if secret else {}
     members, shared_network = _members(hosts, application, required_network, yes=request.yes)
-    environment = Environment(members, shared_network, application, domains, bucket)
+    environment = Environment(members, shared_network, application, domains, bucket, receiver)
+    if receiver and not environment.monitors:
+        raise RefusedError(
+            f"--notify needs a monitor. {environment.monitor_requirement} No project was created.",
+            hint="Use larger hosts, or omit --notify.",
+        )
     with project.created(root, files | environment.files()):
         os.environ["BULKHEAD_PROJECT"] = str(root.resolve())
-        values = secrets.complete(bucket_keys, NAME, application["secrets"])
+        values = secrets.complete(given, NAME, application["secrets"])
         secrets.write(root / DIRECTORY / project.SECRETS, values, vault=True)
     print(f"Created {root}:", *environment.summary(), sep="\n", flush=True)
     _check(root)
@@ -68,6 +77,7 @@ def operate(request: Request) -> None:
 
 def _require_companions(request: Request) -> None:
     companions = {"domain": "hosts", "network": "hosts", "uploads": "hosts", "app_directory": "app"}
+    companions |= {"notify": "hosts", "smtp": "notify"}
     for option, companion in companions.items():
         if getattr(request, option) is not None and getattr(request, companion) is None:
             raise SettingsError(
@@ -111,7 +121,8 @@ def _members(
         host_keys.confirm(hosts, connections, yes=yes)
         facts = survey.survey(hosts, connections, application)
         choices = network.candidates(facts, required_network)
-        addresses = network.first_connected(choices, hosts, connections, network.internal_ports(application))
+        ports = network.internal_ports(application, has_monitors=True)
+        addresses = network.first_connected(choices, hosts, connections, ports)
     members = [_member(host, facts[host.name], addresses.by_host[host.name]) for host in hosts]
     return members, addresses.network
 

@@ -9,13 +9,11 @@ from typing import Any
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import NOT_INSTALLED, Probe
 from bulkhead.cluster.ssh_settings import route_to, ssh_command
-from bulkhead.config import memory, sizes
-from bulkhead.config.defaults import completed
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import CommandError, Error, HostError, RefusedError
-from bulkhead.projects.layout import groups_for
+from bulkhead.projects.layout import groups_for, needed_memory
 
 PROBE = Probe("new_host")
 PROBE_SECONDS = 60
@@ -120,7 +118,7 @@ def _host_problems(facts: Facts, application: Mapping[str, Any]) -> Iterator[str
         yield f"it runs {facts.system}. Install Debian 13."
     if not facts.has_systemd:
         yield "it was not booted with systemd. Use a virtual or physical machine."
-    if facts.memory_megabytes < (needed := _needed_memory(application)):
+    if facts.memory_megabytes < (needed := max(MIN_MEMORY_MEGABYTES, needed_memory(application))):
         yield f"it has {facts.memory_megabytes} MB of memory. The application and its tiers need {needed} MB."
     if facts.free_disk_gigabytes < MIN_DISK_GIGABYTES:
         yield f"/var has {facts.free_disk_gigabytes} GB free. It needs at least {MIN_DISK_GIGABYTES} GB."
@@ -128,18 +126,6 @@ def _host_problems(facts: Facts, application: Mapping[str, Any]) -> Iterator[str
         yield "it has no IPv4 address. Add one; a private one is enough between the hosts."
     if taken := sorted(_needed_ports(application).intersection(facts.ports)):
         yield f"ports that the cluster needs are in use: {listed(map(str, taken))}. Remove those services."
-
-
-def _needed_memory(application: Mapping[str, Any]) -> int:
-    """With the smallest pools and queues."""
-    groups = groups_for(application)
-    node = sizes.HostCapacity(0, pools=True, queues="workers" in groups)
-    smallest = completed(application, lambda: frozenset({node}))
-    own = 2 * sum(sizes.twice(smallest, node).values()) + sum(sizes.once(smallest, node).values())
-    tiers = [
-        record.minimum for name, record in memory.consumers(groups).items() if name != memory.APPLICATION
-    ]
-    return max(MIN_MEMORY_MEGABYTES, own + sum(tiers) + memory.SYSTEM_MEGABYTES)
 
 
 def _needed_ports(application: Mapping[str, Any]) -> set[int]:

@@ -33,7 +33,7 @@ argument_specs:
       monitor_receivers:
         type: dict
         default: {}
-        description: Receivers of notifications by name, each of kind email, slack, webhook or heartbeat.
+        description: Receivers of notifications by name, each of kind email, slack, pagerduty, webhook or heartbeat.
       monitor_secrets:
         type: dict
         no_log: true

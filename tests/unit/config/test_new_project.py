@@ -21,6 +21,7 @@ from bulkhead.cluster.known_hosts import records_of
 from bulkhead.config import inventory
 from bulkhead.errors import FailedError, RefusedError, SettingsError, UntrustedHostError
 from bulkhead.operations.releases.build import additions
+from bulkhead.projects import layout
 from bulkhead.projects.new import host_keys, network, options, run, survey
 from bulkhead.projects.new.environment import NewHost
 from bulkhead.projects.new.run import Request
@@ -222,7 +223,22 @@ def test_required_network() -> None:
 
 def test_internal_ports_depend_on_the_application() -> None:
     plain = network.internal_ports({"pools": {"web": {}, "api": {"port": 9001}}})
-    assert sorted(plain) == [2379, 2380, 5432, 6432, 8001, 8008, 8432, 8433, 8434, 9001, 9999, 10000]
+    assert sorted(plain) == [
+        2379,
+        2380,
+        5432,
+        6432,
+        8001,
+        8008,
+        8407,
+        8432,
+        8433,
+        8434,
+        8435,
+        9001,
+        9999,
+        10000,
+    ]
     added = network.internal_ports({"queues": {"default": {}}, "cache": True}).keys() - plain.keys()
     assert added == {4369, 5671, 6379, 25672, *range(35672, 35683)}
 
@@ -329,3 +345,57 @@ def test_bucket_adds_only_missing_packages() -> None:
     names = [line.partition("==")[0] for line in additions.completed(lock, has_bucket=True)[0].splitlines()]
     assert {"django-storages", "boto3"} <= set(names)
     assert names.count("urllib3") == 1
+
+
+@pytest.mark.parametrize(
+    ("notify", "smtp", "kind", "secret"),
+    [
+        ("https://me:pw@example.org/x", None, "webhook", "https://me:pw@example.org/x"),
+        ("https://hooks.slack.com/x", None, "slack", "https://hooks.slack.com/x"),
+        ("pagerduty", None, "pagerduty", "s3cret"),
+        ("a@example.org, b@example.org", "me@example.org@smtp.example.org:465", "email", "s3cret"),
+        ("a@example.org", "relay", "email", ""),
+    ],
+)
+def test_receiver(monkeypatch: pytest.MonkeyPatch, notify: str, smtp: str, kind: str, secret: str) -> None:
+    monkeypatch.setenv("NOTIFY_SECRET", "s3cret")
+    entry, actual = options.receiver(notify, smtp)
+    assert (entry["kind"], actual) == (kind, secret)
+
+
+@pytest.mark.parametrize(
+    ("notify", "smtp"),
+    [
+        ("example.org/s3cret", None),
+        ("ftp://example.org/s3cret", None),
+        ("https://example.org/{{s3cret}}", None),
+        ("webhook", None),
+        ("a@example.org", None),
+        ("a@example.org", "me:s3cret@smtp.example.org"),
+        ("a@example.org", "smtp.example.org:99999"),
+    ],
+)
+def test_invalid_receiver_shows_no_secret(monkeypatch: pytest.MonkeyPatch, notify: str, smtp: str) -> None:
+    monkeypatch.setenv("NOTIFY_SECRET", "s3cret")
+    with pytest.raises(SettingsError) as error:
+        options.receiver(notify, smtp)
+    assert "s3cret" not in str(error.value)
+
+
+@pytest.mark.real_programs
+def test_example_fits_with_two_monitors_and_a_receiver(monkeypatch: pytest.MonkeyPatch) -> None:
+    members = [
+        NewHost(f"192.0.2.{n}", 22, "ada", f"192.0.2.{n}", f"192.0.2.{n}", 3800, False) for n in (1, 2, 3)
+    ]
+    monkeypatch.setattr(run, "_members", lambda *_, **__: (members, None))
+    monkeypatch.setenv("NOTIFY_SECRET", "s3cret")
+    run.operate(Request("shop", "a,b,c", notify="ops@example.org", smtp="ops@smtp.example.org"))
+    cluster = inventory.load()
+    assert cluster.groups["monitors"] == ("host2", "host3")
+    assert cluster.groups["builders"] == ("host3", "host2", "host1")
+    assert cluster.variables["monitor_secrets"] == {"team": "s3cret"}
+
+
+def test_small_hosts_get_no_monitor() -> None:
+    hosts = {"host1": {"node_memory_megabytes": 3800}, "host2": {"node_memory_megabytes": 1900}}
+    assert layout.monitors_for(hosts, {"name": "shop"}) == ["host1"]

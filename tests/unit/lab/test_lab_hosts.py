@@ -41,7 +41,8 @@ def test_three_hosts_run_the_example_without_vips(state: Path) -> None:
     lab.choose_hosts(state, 3)
     everywhere = ["load_balancers", "app_servers", "databases", "workers", "brokers"]
     assert groups(state) == {name: ["host1", "host2", "host3"] for name in everywhere} | {
-        "builders": ["host3"]
+        "builders": ["host3", "host2", "host1"],
+        "monitors": ["host2", "host3"],
     }
     sources = lab_sources(state)
     assert inventory_files.variable(sources, "application")["name"] == "hello"
