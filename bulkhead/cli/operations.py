@@ -8,6 +8,8 @@ from bulkhead.cli import lb
 from bulkhead.cli.session import connected, session
 from bulkhead.terminal.screen import operation
 
+SKIP = "Hosts to leave out, comma-separated. They catch up by themselves when they return."
+
 
 @operation()
 def status(_context: Context, json: bool = False) -> int:
@@ -74,6 +76,7 @@ def dashboard(
     on_failure="rollback: roll all hosts back. hold: stop and keep the current state.",
     json="Print events as JSON, one per line.",
     no_migrate="Skip the migrations and the post-deploy command.",
+    skip=SKIP,
 )
 def deploy(
     _context: Context,
@@ -88,6 +91,7 @@ def deploy(
     yes: bool = False,
     dry_run: bool = False,
     no_migrate: bool = False,
+    skip: str | None = None,
 ) -> None:
     """Deploy a release in batches, without downtime."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -101,8 +105,11 @@ def deploy(
         "on_failure": on_failure,
         "no_migrate": no_migrate or None,
     }
-    request = DeployRequest("deploy", release, resume, options, yes=yes, dry_run=dry_run, as_json=json)
+    request = DeployRequest(
+        "deploy", release, resume, options, yes=yes, dry_run=dry_run, as_json=json, skip=skip
+    )
     with connected() as (inventory, connections):
+        connections.fail_fast = True
         operate(inventory, connections, request)
 
 
@@ -110,6 +117,7 @@ def deploy(
     optional_operand="release",
     release="ID of the release to roll back to. Default: the one before the last deploy.",
     json="Print events as JSON, one per line.",
+    skip=SKIP,
 )
 def rollback(
     _context: Context,
@@ -117,13 +125,15 @@ def rollback(
     json: bool = False,
     yes: bool = False,
     dry_run: bool = False,
+    skip: str | None = None,
 ) -> None:
     """Roll back to the previous release; migrations are not reverted."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
     from bulkhead.operations.commands.deploy.run import operate
 
-    request = DeployRequest("rollback", release, yes=yes, dry_run=dry_run, as_json=json)
+    request = DeployRequest("rollback", release, yes=yes, dry_run=dry_run, as_json=json, skip=skip)
     with connected() as (inventory, connections):
+        connections.fail_fast = True
         operate(inventory, connections, request)
 
 

@@ -23,7 +23,14 @@ from typing import IO, Any, TypeVar
 import paramiko
 from fabric import Connection
 
-from bulkhead.cluster.ssh import CONNECT_TIMEOUT_SECONDS, UnknownKeyError, connect, message_of, trust
+from bulkhead.cluster.ssh import (
+    CONNECT_TIMEOUT_SECONDS,
+    NO_SESSION,
+    UnknownKeyError,
+    connect,
+    message_of,
+    trust,
+)
 from bulkhead.cluster.ssh_settings import SshSettings, ssh_command, ssh_settings
 from bulkhead.config.inventory import Host, Inventory, load
 from bulkhead.errors import (
@@ -34,6 +41,7 @@ from bulkhead.errors import (
     HostError,
     LateError,
     TimedOutError,
+    UnreachableError,
 )
 
 __all__ = [
@@ -61,6 +69,7 @@ POLL_SECONDS = 0.05
 # that timed out here may still use one.
 SESSIONS = 8
 KEEPALIVE_SECONDS = 1
+RECONNECT_SECONDS = 1.0
 CHUNK_BYTES = 64 * 1024
 
 T = TypeVar("T")
@@ -89,6 +98,10 @@ class Connections:
         self._queues: defaultdict[str, list[object]] = defaultdict(list)
         self._queue_moved = threading.Condition()
         self._guard = threading.Lock()
+        self._down: dict[str, UnreachableError] = {}
+        # For work that goes on without a dead host: only its first command waits for the timeout. Later ones
+        # fail at once, until a connection in the background succeeds.
+        self.fail_fast = False
 
     def __enter__(self) -> Connections:
         return self
@@ -99,6 +112,7 @@ class Connections:
     def close(self) -> None:
         with self._guard:
             connections, self._open = list(self._open.values()), {}
+            self._down.clear()
         for connection in connections:
             connection.close()
 
@@ -225,10 +239,28 @@ class Connections:
         with lock:
             connection = self._open.get(host.name)
             if connection is None or not connection.is_connected:
-                connection = connect(host, timeout_seconds=self._connect_timeout_seconds)
+                if known := self._down.get(host.name):
+                    raise known.with_traceback(None)
+                try:
+                    connection = connect(host, timeout_seconds=self._connect_timeout_seconds)
+                except UnreachableError as error:
+                    # Not after a rejected login or key: repeating those could get this machine banned.
+                    if self.fail_fast and error.reason.startswith(NO_SESSION):
+                        self._down[host.name] = error
+                        threading.Thread(target=self._await_return, args=(host,), daemon=True).start()
+                    raise
                 with self._guard:
                     self._open[host.name] = connection
             return connection
+
+    def _await_return(self, host: Host) -> None:
+        while host.name in self._down:
+            try:
+                connect(host, timeout_seconds=self._connect_timeout_seconds).close()
+            except UnreachableError:
+                time.sleep(RECONNECT_SECONDS)  # retry interval
+            else:
+                self._down.pop(host.name, None)
 
     @contextlib.contextmanager
     def _session(self, host: Host, shown: str, timeout_seconds: float) -> Iterator[paramiko.Channel]:

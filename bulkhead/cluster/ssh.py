@@ -25,6 +25,7 @@ from bulkhead.cluster.ssh_settings import Route, near, route_to, ssh_command
 from bulkhead.config.inventory import Host
 from bulkhead.errors import UnreachableError, UntrustedHostError
 
+NO_SESSION = "no SSH session"
 CONNECT_TIMEOUT_SECONDS = 2.0
 # For each step of the SSH handshake. The kernel of a frozen host still accepts connections.
 HANDSHAKE_TIMEOUT_SECONDS = 10.0
@@ -100,7 +101,7 @@ def _connect(host: Host, timeout_seconds: float) -> Connection:
             connection.client.close()
             raise DroppedError(
                 host.name,
-                f"no SSH session with {route.address}:{route.port} "
+                f"{NO_SESSION} with {route.address}:{route.port} "
                 f"({proxy_error or 'closed before the SSH banner'}).",
                 hint=f"sshd may be at its limit, MaxStartups. Try it: `{ssh_command(host)}`.",
             ) from None
@@ -108,7 +109,7 @@ def _connect(host: Host, timeout_seconds: float) -> Connection:
         failure = UntrustedHostError if "Host key verification failed" in reason else UnreachableError
         raise failure(
             host.name,
-            f"no SSH session with {route.address}:{route.port} ({reason}).",
+            f"{NO_SESSION} with {route.address}:{route.port} ({reason}).",
             hint=f"Try it: `{ssh_command(host)}`.",
         ) from None
     return connection

@@ -93,6 +93,8 @@ PROMETHEUS = Endpoint("prometheus", 9090)
 ALERTMANAGER = Endpoint("alertmanager", 9093)
 
 VIP_UNITS = ("keepalived.service", "bulkhead-address-guard.service")  # only with virtual IPs
+CATCH_UP_UNIT = "bulkhead-catch-up.service"  # only if several hosts run the application
+DNS_UNIT = "bulkhead-dns-failover.service"  # only with dns_failover_provider
 
 # Values of Port.variable that stand for several ports.
 POOLS, POSTGRES_ROLES = "pools", "haproxy_postgres_roles"
@@ -106,6 +108,7 @@ _BACKUP_PORTS = (
     Port(8433, ("filers", *_CLIENTS), "volume backups", variable="volume_backups_port"),
 )
 ARCHIVE_PORT = Port(8434, _CLIENTS, "release archives, during a deploy")
+_CATCH_UP_PORT = Port(8435, _CLIENTS, "catch-up after a missed deploy", variable="release_catch_up_port")
 _GUARD_PORT = Port(8406, ("load_balancers",), "VIP owners", protocol="udp", variable="keepalived_guard_port")
 
 # The order assigns the hosts' addresses in a cloud, so new tiers go last.
@@ -124,6 +127,7 @@ _RECORDS = (
         ports=(
             Port(0, ("load_balancers",), "keepalived", protocol="vrrp"),
             replace(_GUARD_PORT, sources=("load_balancers", "witnesses")),
+            Port(8407, ("load_balancers",), "DNS failover", variable="dns_failover_port"),
             Port(9999, ("load_balancers",), "HAProxy's runtime API", variable="haproxy_runtime_port"),
             Port(10000, ("load_balancers",), "HAProxy's shared counters", variable="haproxy_peers_port"),
             Port(5432, _CLIENTS, "PostgreSQL, primary and standbys", last=5433, variable=POSTGRES_ROLES),
@@ -153,6 +157,7 @@ _RECORDS = (
         ports=(
             Port(1024, ("load_balancers",), "the application's pools", last=65535, variable=POOLS),
             ARCHIVE_PORT,
+            _CATCH_UP_PORT,
         ),
         secrets=(Secret("repository_ssh_host_key", "ssh host key", "the repositories' sshd on all servers"),),
     ),
@@ -272,7 +277,7 @@ _RECORDS = (
         memory=_APPLICATION_MEMORY,
         runs_application=True,
         facts=("release",),
-        ports=(ARCHIVE_PORT,),
+        ports=(ARCHIVE_PORT, _CATCH_UP_PORT),
     ),
     Tier(
         group="filers",

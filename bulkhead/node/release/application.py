@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import IO, Any, TextIO
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release import settings
+from bulkhead.node.release import marks, settings
 from bulkhead.node.release.host import ApplicationHost
 
 OUTPUT_SECONDS = 5
@@ -49,6 +49,8 @@ def run(node: ApplicationHost, arguments: Sequence[str]) -> int:
     """Runs a command in the current release and returns its exit code."""
     if node.current is None:
         raise Refusal("no release is in service here, so no command can run in it; run: bulkhead deploy")
+    if marks.load(node, marks.PENDING):
+        raise Refusal("this host has missed a deploy, and has not caught up yet; run: bulkhead status")
     options = as_application(node, node.current, staged=False)
     if terminal := os.environ.get("TERM"):
         options["env"] = {"TERM": terminal, **options["env"]}

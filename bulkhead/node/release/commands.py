@@ -16,6 +16,7 @@ that runs. Background work can be drained: then no boot, converge or deploy star
     release switch ID                                         let ID take over in every service
     release switch ID --later beat singles                    leave these kinds until the next switch
     release switch ID --revert                                revert the last change of ID's settings
+    release mark < MARK                                       record the hosts that have missed a deploy
     release settings                                          write each release's environment files
     release ensure                                            run the current release, now and at boot
     release verify                                            fail if `settings` or `ensure` has work to do
@@ -40,7 +41,7 @@ import sys
 from typing import Any
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release import host, settings
+from bulkhead.node.release import host, marks, settings
 from bulkhead.node.release.application import after, check, migrate, run
 from bulkhead.node.release.listing import listing
 from bulkhead.node.release.services import KINDS
@@ -109,6 +110,7 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     )
     action.add_argument("--revert", action="store_true", help="revert the last change of its settings")
     action.add_argument("--drained", action="store_true", help=argparse.SUPPRESS)  # of callers before 0.2
+    actions.add_parser("mark")
     actions.add_parser("ensure")
     actions.add_parser("verify")
     action = actions.add_parser("logins")
@@ -188,7 +190,11 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
         case "switch":
             switch(node, args.id, args.sha256, args.later, revert=args.revert)
         case "ensure":
-            ensure(node)
+            from bulkhead.node.release.catch_up import after_converge  # loads TLS
+
+            ensure(node, changed=after_converge(node))
+        case "mark":
+            marks.publish(node, json.load(sys.stdin))
         case "reload":
             reload(node, args.kinds)
         case "drain":

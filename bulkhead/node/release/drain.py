@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace, sync_directory
-from bulkhead.node.release import host, services, switch, systemd, timers
+from bulkhead.node.release import host, marks, services, switch, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import Service
 from bulkhead.node.release.timers import Timer
@@ -95,7 +95,7 @@ def undrain(node: ApplicationHost) -> None:
     if host.DRAIN_MARK.parent.exists():
         sync_directory(host.DRAIN_MARK.parent)
     release = node.current
-    if not release:
+    if not release or marks.load(node, marks.PENDING):
         print("undrained: no release is current, so nothing was started", flush=True)
         return
     node.require(release)

@@ -19,6 +19,7 @@ from bulkhead.node.release.timers import Timer
 SETTINGS_FILE = "/etc/bulkhead/release.json"
 SERVICES_DIRECTORY = "/etc/bulkhead/release.d"  # a file of each role whose services run here
 LOCK_FILE = "/run/lock/bulkhead-release.lock"
+CATCH_UP = "catch-up"  # an action that holds the lock
 # The units of the roles celery and processes do not start while this file exists.
 DRAIN_MARK = pathlib.Path("/var/lib/bulkhead/drained")
 
@@ -128,9 +129,12 @@ def locked(action: str) -> Iterator[None]:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             lock.seek(0)
-            raise Busy(
-                f"another run holds the lock on this host: {lock.read().strip()}; wait until it finishes"
-            ) from None
+            holder = lock.read().strip()
+            if CATCH_UP not in holder:
+                raise Busy(
+                    f"another run holds the lock on this host: {holder}; wait until it finishes"
+                ) from None
+            fcntl.flock(lock, fcntl.LOCK_EX)  # a catch-up starts by itself, and must not fail a converge
         lock.truncate(0)
         lock.write(f"pid {os.getpid()}, {action}, since {time.strftime('%H:%M:%S')}")
         lock.flush()

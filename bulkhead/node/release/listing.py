@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Sequence
 from typing import Any
 
-from bulkhead.node.release import host, settings, systemd, timers
+from bulkhead.node.release import host, marks, settings, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import KINDS
 
@@ -33,6 +33,7 @@ def listing(node: ApplicationHost) -> dict[str, Any]:
         "current": node.current,
         "previous": node.previous,
         "drained": node.drained,
+        **marks.listing(node),
         "free_bytes": shutil.disk_usage(node.directory).free,
         "archive_free_bytes": _free_for_archives(node),
         "said": status_texts([service.unit(release) for service, release in running if service.drains]),

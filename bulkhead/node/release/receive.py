@@ -39,6 +39,13 @@ def receive(node: ApplicationHost, release: str, sha256: str, archive: str, head
             f"{archive} has sha256 {actual}, expected {expected}: it was corrupted or replaced in transit; "
             f"remove it from the release store and run: bulkhead deploy"
         )
+    install(node, release, sha256, archive, is_head=bool(head_sha256))
+    pathlib.Path(archive).unlink()
+    print("received")
+
+
+def install(node: ApplicationHost, release: str, sha256: str, archive: str, *, is_head: bool = False) -> None:
+    """Unpacks an archive whose digest the caller has verified."""
     for leftover in node.releases.glob(".incoming-*"):
         shutil.rmtree(leftover)
     incoming = node.releases / f".incoming-{release}"
@@ -47,7 +54,7 @@ def receive(node: ApplicationHost, release: str, sha256: str, archive: str, head
         unpack(archive, release, incoming)
         tree = incoming / release
         require_for_this_host(node, release, tree, archive)
-        if head_sha256:
+        if is_head:
             packages.link(node, tree)
         static.require(node, release, tree)
         links.make(node, tree)
@@ -60,8 +67,6 @@ def receive(node: ApplicationHost, release: str, sha256: str, archive: str, head
     finally:
         shutil.rmtree(incoming)
     static.collect(node)
-    pathlib.Path(archive).unlink()
-    print("received")
 
 
 def digest(path: str) -> str:

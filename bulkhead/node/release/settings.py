@@ -73,6 +73,12 @@ def _with_secrets(record: Settings, secrets: Mapping[str, str]) -> Settings:
     return {**record, "secrets": {name: secrets[name] for name in record["secrets"] if name in secrets}}
 
 
+def last_applied(node: ApplicationHost) -> Settings:
+    """The settings of the last deploy or converge."""
+    deployed = _deployed(node)
+    return _with_secrets(deployed["record"], deployed["secrets"])
+
+
 def of_release(node: ApplicationHost, release: str, *, staged: bool = False) -> Settings:
     tree = node.releases / release
     new = (_read(tree / STAGED) if staged else None) or {"secrets": {}}
@@ -137,11 +143,12 @@ def is_installed(node: ApplicationHost) -> bool:
     return True
 
 
-def stage(node: ApplicationHost, release: str, settings: Settings) -> None:
+def stage(node: ApplicationHost, release: str, settings: Settings, *, discards_others: bool = True) -> None:
     """Keeps the settings for the release's next switch. A rollback sends only `secrets`."""
     node.require(release)
     tree = node.releases / release
-    discard_staged(node, keep=release if _is_interrupted(tree) else "")
+    if discards_others:
+        discard_staged(node, keep=release if _is_interrupted(tree) else "")
     _write(tree / STAGED, settings)
 
 
@@ -196,9 +203,9 @@ def discard_staged(node: ApplicationHost, keep: str = "") -> None:
 
 def listing(node: ApplicationHost) -> dict[str, dict[str, str]]:
     """Digests of the settings that were last deployed or converged, and of those that run now."""
-    deployed, current = _deployed(node), node.current
+    current = node.current
     is_known = current is not None and not _is_interrupted(node.releases / current)
     return {
-        "applied": digests(_with_secrets(deployed["record"], deployed["secrets"])),
+        "applied": digests(last_applied(node)),
         "running": digests(of_release(node, current)) if current and is_known else {},
     }

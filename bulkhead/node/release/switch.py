@@ -8,7 +8,7 @@ from collections.abc import Collection
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import sync_directory
-from bulkhead.node.release import host, remove, services, settings, static, systemd, timers
+from bulkhead.node.release import host, marks, remove, services, settings, static, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.reload import reload
 from bulkhead.node.release.services import KINDS, Pool, Process, Single
@@ -44,6 +44,7 @@ def switch(
     before = node.current
     if before == release:
         change_settings(node, release, revert=revert)
+    (node.releases / release / marks.STALE).unlink(missing_ok=True)
     systemd.refresh(node.units(release))
     if node.drained:
         print("drained: background work stays stopped until `release undrain`", flush=True)
@@ -77,6 +78,7 @@ def switch(
     # After a power failure this host starts with this release. Not `sync`, which would wait for a dead filer.
     sync_directory(node.directory)
     sync_directory(systemd.BOOT_LINKS)
+    marks.complete(node)
     old = [
         service.unit(other)
         for service, other in host.running(node)
@@ -111,9 +113,9 @@ def change_settings(node: ApplicationHost, release: str, *, revert: bool) -> Non
     settings.finish(node, release)
 
 
-def ensure(node: ApplicationHost) -> None:
+def ensure(node: ApplicationHost, *, changed: bool = False) -> None:
     """Starts the current release and makes it the only one that starts at boot. The role calls this."""
-    changed = remove.forget_services(node)
+    changed = remove.forget_services(node) or changed
     changed = timers.ensure(node.timers) or changed
     static.collect(node)
     release = node.current

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release import host, remove, settings, static, timers
+from bulkhead.node.release import host, marks, remove, settings, static, timers
 from bulkhead.node.release.host import ApplicationHost
 
 
@@ -13,6 +13,7 @@ def verify(node: ApplicationHost) -> None:
         "environment files": not settings.is_installed(node),
         "static files": not static.is_collected(node),
         "obsolete units": bool(remove.obsolete_units(node)),
+        "a missed deploy": bool(marks.load(node, marks.PENDING)),
         "timers": bool(timers.stopped(node.timers)),
     }
     if release := node.current:

@@ -47,3 +47,10 @@ release_pki_group: bulkhead-pki
 # A supplementary group for the application's user. The group above would expose the host's key, which grants access to
 # other tiers.
 release_certificate_group: ""
+
+# All hosts that run the application, each with `name` and `address`. One that missed a deploy catches up from the
+# others. It needs role pki.
+release_hosts: []
+
+# Next to the port for release archives.
+release_catch_up_port: 8435

@@ -9,6 +9,14 @@
     cmd: update-ca-certificates
   changed_when: true
 
+- name: Restart bulkhead-catch-up
+  ansible.builtin.systemd_service:
+    name: bulkhead-catch-up.service
+    state: "{{ 'restarted' if release_hosts | length > 1 else 'stopped' }}"
+    enabled: "{{ release_hosts | length > 1 }}"
+    daemon_reload: true
+  when: not ansible_check_mode
+
 - name: Restart the sockets
   ansible.builtin.command:
     cmd: /usr/local/lib/bulkhead/release restart

@@ -87,3 +87,12 @@ argument_specs:
         type: str
         default: ""
         description: A supplementary group for the application's user, if it must read a key. May be release_pki_group.
+      release_hosts:
+        type: list
+        elements: dict
+        default: []
+        description: All hosts that run the application, each with `name` and `address`.
+      release_catch_up_port:
+        type: int
+        default: 8435
+        description: Port on which they serve the live release to a host that has missed a deploy.

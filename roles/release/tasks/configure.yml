@@ -13,7 +13,15 @@
         directory: true
         group: "{{ release_application }}"
         mode: "0750"
-      - "{{ ['release'] | node_programs }}"
+      - "{{ {'release': [], 'catch-up': 'Restart bulkhead-catch-up'} | node_programs }}"
+      - path: /etc/bulkhead/release-peers.json
+        content: "{{ __release_peer_group | to_nice_json }}\n"
+        mode: "0644"
+        notify: Restart bulkhead-catch-up
+      - path: /etc/systemd/system/bulkhead-catch-up.service
+        template: bulkhead-catch-up.service.j2
+        mode: "0644"
+        notify: Restart bulkhead-catch-up
       # Settings of the release program.
       - path: /etc/bulkhead/release.json
         content: "{{ __release_settings | to_nice_json(sort_keys=true) }}\n"

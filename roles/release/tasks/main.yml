@@ -7,3 +7,6 @@
 
 - name: Configure
   ansible.builtin.import_tasks: configure.yml
+
+- name: Service
+  ansible.builtin.import_tasks: service.yml

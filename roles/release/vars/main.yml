@@ -10,6 +10,11 @@ __release_settings:
   links: "{{ release_links }}"
   description: "{{ release_description }}"
 
+__release_peer_group:
+  host: "{{ inventory_hostname }}"
+  addresses: "{{ release_hosts | items2dict(key_name='name', value_name='address') }}"
+  port: "{{ release_catch_up_port }}"
+
 __release_more_groups: "{{ [release_certificate_group] | select | list }}"
 
 # A leading `-` allows the directory to be missing, such as the mount point of a volume.

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from cluster_fakes import inventory
 
+from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host
 from bulkhead.errors import SettingsError, UnreachableError
 from bulkhead.operations.commands import app_run
@@ -21,9 +22,10 @@ def down(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> set[str]:
     silent: set[str] = set()
 
     class Connections:
-        def run(self, host: Host, _command: str, **_options: object) -> None:
+        def run(self, host: Host, _command: str, **_options: object) -> Result:
             if host.name in silent:
                 raise UnreachableError(host.name, "no answer")
+            return Result("{}", "", 0)
 
     @contextlib.contextmanager
     def cluster() -> Iterator[Any]:

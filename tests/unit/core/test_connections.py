@@ -12,7 +12,7 @@ import pytest
 
 from bulkhead.cluster import connections
 from bulkhead.cluster.connections import Connections, answers_of, map_hosts
-from bulkhead.cluster.waiting import poll_until
+from bulkhead.cluster.waiting import poll_until, retry_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import (
     CommandError,
@@ -300,3 +300,23 @@ def test_failed_copy_keeps_the_existing_file(tmp_path: Path) -> None:
         Exchanging(code=1, stderr=b"no such file").get(host(), "/nowhere", target)
     assert target.read_text() == "before"
     assert [file.name for file in tmp_path.iterdir()] == ["file"]
+
+
+def test_dead_host_delays_only_one_command_and_is_used_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    is_up, callers = threading.Event(), []
+
+    def connect(target: Host, **_options: Any) -> Any:
+        callers.append(threading.current_thread())
+        if not is_up.is_set():
+            raise UnreachableError(target.name, "no SSH session with it")
+        return SimpleNamespace(close=lambda: None, is_connected=True)
+
+    monkeypatch.setattr(connections, "connect", connect)
+    with Connections() as pool:
+        pool.fail_fast = True
+        for _ in range(3):
+            with pytest.raises(UnreachableError):
+                pool.run(host(), "true")
+        assert callers.count(threading.current_thread()) == 1
+        is_up.set()
+        assert retry_until(lambda: pool._connection(host()), seconds=30, poll_seconds=0.1)

@@ -264,7 +264,7 @@ def test_full_archive_disk_is_refused() -> None:
 
 def test_unreachable_hosts_count_against_max_failed() -> None:
     unreachable = cluster_facts(lost={"app9": "timed out"})
-    assert "--max-failed 1" in refused(unreachable)
+    assert "--skip app9" in refused(unreachable)
     require_sound(
         unreachable, TARGET, POOLS, max_failed=1, has_balancers=True, repairs=False, marked=frozenset()
     )

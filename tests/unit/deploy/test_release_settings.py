@@ -26,7 +26,7 @@ def node(tmp_path):
     (tmp_path / "etc").mkdir()
     for release in (OLD, NEW):
         (tmp_path / "releases" / release).mkdir(parents=True)
-        (tmp_path / "releases" / release / "received.json").write_text('{"sha256": ""}')
+        (tmp_path / "releases" / release / "received.json").write_text('{"sha256": "", "received": 0}')
     given = {"directory": tmp_path, "environment_file": str(tmp_path / "etc/environment")}
     given |= {"migrate": [], "migrate_deadline_seconds": 1, "groups": []}
     node = ApplicationHost({"application": grp.getgrgid(os.getgid()).gr_name, **given}, [])

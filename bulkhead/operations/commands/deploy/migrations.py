@@ -52,7 +52,8 @@ def added(
     """Returns lines for the plan; none if no migration runs."""
     if not plan.migrate:
         return []
-    node = plan.nodes[plan.migrate_on]
+    candidates = (plan.nodes[plan.migrate_on], *plan.nodes.values())
+    node = min(candidates, key=lambda node: bool(node.missed))  # the first that has the live release
     host = inventory.host(node.host)
     directory = host.literal("release_directory", f"/srv/{application.name}")
     releases = [release for release in (node.current, plan.target.id) if release]

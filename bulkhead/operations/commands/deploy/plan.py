@@ -47,6 +47,7 @@ class DeployPlan:
     before: Mapping[str, str | None] = field(default_factory=dict)  # each host's rollback target
     ran: tuple[str, ...] = ()  # migrations since then, which a rollback does not revert
     after: tuple[str, ...] = ()  # command that runs once, when all hosts have the release
+    skipped: tuple[str, ...] = ()  # with --skip
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -108,6 +109,7 @@ def make_plan(
     ran: Sequence[str] = (),
     after: Sequence[str] = (),
     owes_after: bool = False,
+    skipped: Sequence[str] = (),
 ) -> DeployPlan:
     """`held`: operators' drains. `own`: drains of the interrupted operation that this one continues.
     `owes_after`: an earlier deploy of this release did not finish `after`."""
@@ -146,7 +148,7 @@ def make_plan(
         [*server_batches, *worker_batches] if operation == ROLLBACK else [*worker_batches, *server_batches]
     )
     up = [(pool, serving(pool, balancers)) for pool in pools]
-    changes = any(node.current != target.id for node in nodes.values())
+    changes = any((node.missed or node.current) != target.id for node in nodes.values())
     return DeployPlan(
         operation=operation,
         target=target,
@@ -161,8 +163,9 @@ def make_plan(
         swapped=frozenset(host for host in servers if not (balancers and enough_without(host, up))),
         lost=dict(lost or {}),
         # `before` comes from the ledger of the interrupted operation, which has already switched some hosts.
-        before={host: node.current for host, node in nodes.items()} | dict(before or {}),
+        before={host: node.missed or node.current for host, node in nodes.items()} | dict(before or {}),
         ran=tuple(ran),
+        skipped=tuple(skipped),
         after=tuple(after) if changes or owes_after else (),
     )
 
@@ -204,7 +207,7 @@ def lines(
     shown = [f"{heading} {target.id}" + (f" ({target.description})" if target.description else "")]
     by_release: dict[str, list[str]] = {}
     for node in plan.nodes.values():
-        by_release.setdefault(node.current or "no release", []).append(node.host)
+        by_release.setdefault(node.current or ("a stale release" if node.missed else "no release"), []).append(node.host)
     shown += [f"  current: {release} on {listed(hosts)}" for release, hosts in by_release.items()]
     if changed := sorted({name for node in plan.nodes.values() for name in node.changed_settings}):
         shown.append(f"  changed settings: {', '.join(changed)}")
@@ -236,13 +239,14 @@ def lines(
             f"  queue {name}: tasks have up to {seconds} s to finish" for name, seconds in queues.items()
         ]
     shown += [f"  SKIPPED {host}: unreachable ({reason})" for host, reason in plan.lost.items()]
+    shown += [f"  SKIPPED {host}: it catches up when it reaches the others" for host in plan.skipped]
     if plan.operation == DEPLOY:
         seconds = f"up to {bake}" if bake_ends_early else bake
         shown.append(f"  bake: watch each batch for {seconds} s" if bake else "  bake: none")
         shown.append(f"  If {_too_many_fail(max_failed)}, {_ON_FAILURE[on_failure]}")
         rollback_targets: dict[str, list[str]] = {}
         for host, node in plan.nodes.items():
-            if (release := plan.before[host]) and release != node.current:
+            if (release := plan.before[host]) and release not in (node.current, node.missed):
                 rollback_targets.setdefault(release, []).append(host)
         shown += [
             f"  {listed(hosts)} would roll back to {release}, the release before the interrupted deploy."
@@ -267,6 +271,8 @@ def _exception(plan: DeployPlan, host: str) -> str:
     """Returns how this host's switch differs from the others', or ""."""
     if host in plan.held:
         return "drained by an operator; switches, but stays drained"
+    if plan.nodes[host].missed:
+        return "out of service since it missed a deploy; returns with this release"
     if host in plan.marked:
         return "left drained by an interrupted operation; returns to service"
     if host in plan.swapped and plan.nodes[host].has_pools and plan.nodes[host].current:

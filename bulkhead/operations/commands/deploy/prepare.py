@@ -17,7 +17,7 @@ from bulkhead.config.own_settings import converged_fields, differing
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.application.service_environment import digests
-from bulkhead.operations.commands.deploy import environment, migrations, resume
+from bulkhead.operations.commands.deploy import environment, left_out, migrations, resume
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, lines, make_plan
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.settings import Settings, settings_of
@@ -44,6 +44,7 @@ class Preparation:
     resumed: bool
     from_work_tree: bool  # the release was built from the current source
     unfinished: history.Left | None  # the interrupted operation that this one follows
+    marker: left_out.Marker | None = None
 
     @property
     def nothing_to_do(self) -> bool:
@@ -52,7 +53,7 @@ class Preparation:
         closes = last is not None and (
             plan.operation == ROLLBACK or last.release == plan.target.id or bool(plan.own)
         )
-        return plan.nothing_to_do and not self.facts.lost and not closes
+        return plan.nothing_to_do and not (self.facts.lost or plan.skipped or closes)
 
     def require_sound(self) -> None:
         """Raises RefusedError if a precondition of the operation fails."""
@@ -60,6 +61,12 @@ class Preparation:
             raise RefusedError(
                 f"An older version of Bulkhead set up {listed(self._outdated)}, which cannot check settings.",
                 hint="Run `bulkhead converge` first.",
+            )
+        old = [host for host, node in self.plan.nodes.items() if node.mark_serial is None]
+        if old and self.plan.skipped:
+            raise RefusedError(
+                f"An older version of Bulkhead set up {listed(old)}, so a skipped host could not catch up.",
+                hint="Omit --skip; a deploy then needs --max-failed. Converge when all hosts are back.",
             )
         facts.require_sound(
             self.facts,
@@ -119,6 +126,7 @@ class Preparation:
         return shown + [
             f"  {name} is unreachable ({reason}); it copies its peers' drains when it starts"
             for name, reason in self.facts.silent.items()
+            if name not in self.plan.lost
         ]
 
     def entry(self) -> dict[str, Any]:
@@ -131,6 +139,7 @@ class Preparation:
             "commit": manifest.commit if manifest else "",
             "before": dict(plan.before),
             "batches": [list(batch.hosts) for batch in plan.batches],
+            "skipped": list(plan.skipped),
             "held": sorted(plan.held),
             "marked": sorted(plan.own),
             "options": {name: value for name, value in self.options.items() if value is not None},
@@ -150,6 +159,8 @@ def prepare(
 ) -> Preparation:
     """Builds the release if necessary. Raises an Error if the operation cannot start."""
     application = inventory.checked_application()
+    skipped = left_out.parse(inventory, request.skip)
+    balancers = inventory.hosts("load_balancers")
     # First, to report an unreachable host before a build, which takes minutes.
     with ThreadPoolExecutor(1) as background:
         servers, workers = facts.application_hosts(inventory, application)
@@ -157,15 +168,16 @@ def prepare(
         evaluated = background.submit(
             environment.of_hosts, inventory, [*servers, *workers], only_secrets=is_rollback
         )
+        inventory = left_out.without(inventory, skipped)
         cluster_facts = facts.settled(inventory, connections, application)
         operations = history.past_operations(inventory, connections)
     try:
-        own_settings = evaluated.result()
+        all_settings = evaluated.result()
     except SettingsError as error:
         if not is_rollback:
             raise
         say(f"WARNING: the hosts keep their current secrets. {error.message}")
-        own_settings = {host: {"secrets": {}} for host in cluster_facts.nodes}
+        all_settings = {host.name: {"secrets": {}} for host in (*servers, *workers)}
     last = history.left_by(operations)
     options = dict(request.options or {})
     operation = request.operation
@@ -203,7 +215,7 @@ def prepare(
     if options.get("no_migrate"):
         migrated, after, owed = True, (), False
     own_settings = {
-        host: {"secrets": own_settings[host]["secrets"]} if operation == ROLLBACK else own_settings[host]
+        host: {"secrets": all_settings[host]["secrets"]} if operation == ROLLBACK else all_settings[host]
         for host, node in cluster_facts.nodes.items()
         if node.settings is not None
     }
@@ -215,6 +227,7 @@ def prepare(
     cluster = RealDeployCluster(
         inventory, connections, actions, application, release, own_settings, have_packages
     )
+    cluster.skipped_balancers = [host for host in balancers if host not in inventory.hosts("load_balancers")]
     plan = make_plan(
         operation,
         target,
@@ -231,6 +244,7 @@ def prepare(
         ran=resume.ran_since(operations, target.id if operation == ROLLBACK else None),
         after=after,
         owes_after=owed,
+        skipped=[host for host in skipped if host in all_settings],
     )
     return Preparation(
         inventory=inventory,
@@ -243,6 +257,7 @@ def prepare(
         resumed=request.resume,
         from_work_tree=not request.release and not request.resume,
         unfinished=unfinished,
+        marker=left_out.Marker(inventory, connections, actions, plan, all_settings),
     )
 
 

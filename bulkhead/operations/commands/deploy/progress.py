@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, Protocol
 
 from bulkhead.cluster.ledger import Record
@@ -67,6 +67,8 @@ class Progress:
         ]
         self.failed: dict[str, str] = dict(plan.lost)  # with the reason
         self.not_serving: set[str] = set(plan.lost)
+        self.marker: Callable[[str, Collection[str]], list[str]] | None = None  # left_out.Marker
+        self._catching_up: list[str] = []
         self.migrations = list(plan.ran)
         # During a rollback, a drained host may have the bad release, which `bulkhead undrain` would expose.
         self.going_back = plan.operation == ROLLBACK
@@ -116,6 +118,10 @@ class Progress:
             self.not_serving.discard(host)
         self.report(host, "rolled back", release=release)
 
+    def mark_left_out(self, live_release: str) -> None:
+        if self.marker:
+            self._catching_up = self.marker(live_release, self.failed)
+
     def sweep(self) -> None:
         # An unreachable host stays drained: when it returns, its release will differ from the others'.
         self.switcher.sweep({mark for mark in self.plan.own if mark[0] in self.plan.nodes})
@@ -160,7 +166,11 @@ class Progress:
         ]
         lines += [
             f"NOT SERVING {host}: find the cause with `bulkhead status`, then run: {self.next_command}"
-            for host in sorted(self.not_serving - drained)
+            for host in sorted(self.not_serving.difference(drained, self._catching_up))
+        ]
+        lines += [
+            f"Left out {host}. When it reaches the others, it catches up before it serves again."
+            for host in self._catching_up
         ]
         lines += [
             f"{lb} missed the undrain of {host}, and may still have it drained. Once {lb} is reachable, run: "

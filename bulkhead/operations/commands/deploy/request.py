@@ -16,3 +16,4 @@ class DeployRequest:
     yes: bool = False
     dry_run: bool = False
     as_json: bool = False
+    skip: str | None = None  # hosts, comma-separated

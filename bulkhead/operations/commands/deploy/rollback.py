@@ -32,6 +32,9 @@ class Rollback:
             in_parallel(self.switch_back, hosts[start : start + width])
         progress.sweep()
         remaining = [host for host in hosts if host in progress.switched]
+        restored = {release for release in self._plan.before.values() if release}
+        if len(restored) == 1:  # a host that has died meanwhile would return with the failed release
+            progress.mark_left_out(restored.pop())
         # Counted only now: requests reached the release until its last host was drained.
         details = progress.failures() + progress.cost() + progress.migrations_that_stay()
         message = f"Release {target} failed:{details}"

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -26,7 +26,7 @@ from bulkhead.errors import (
     SettingsError,
     escaped,
 )
-from bulkhead.operations.commands.deploy import prune
+from bulkhead.operations.commands.deploy import left_out, prune
 from bulkhead.operations.commands.deploy.judge import outside
 from bulkhead.operations.commands.deploy.judge.bake import Bake
 from bulkhead.operations.commands.deploy.judge.watch import TrafficWatch
@@ -76,6 +76,7 @@ def operate(
             hint="Omit --resume or the release.",
         )
     settings_of(inventory, request.options or {})  # an invalid option is an error before the lock is taken
+    left_out.parse(inventory, request.skip)
     name = " ".join(
         filter(None, [request.operation, request.release, "--resume" if request.resume else None])
     )
@@ -103,7 +104,7 @@ def operate(
         for line in prepared.lines(connections):
             say_line(line)
         if operation.confirm(_question(plan, inventory.environment_name)):
-            traffic = Traffic(inventory, connections) if prepared.cluster.has_balancers else None
+            traffic = Traffic(prepared.inventory, connections) if prepared.cluster.has_balancers else None
             view = live.View(list(plan.nodes), say=say, as_json=request.as_json)
             try:
                 act(operation, prepared, traffic, view)
@@ -132,7 +133,7 @@ def act(operation: Operation, prepared: Preparation, traffic: Traffic | None, vi
         view,
         watch.followed(view.traffic),
     ):
-        run = Run(plan, settings, prepared.cluster, watch, view, record, stopping)
+        run = Run(plan, settings, prepared.cluster, watch, view, record, stopping, prepared.marker)
         try:
             run.run()
             view.step(
@@ -143,7 +144,7 @@ def act(operation: Operation, prepared: Preparation, traffic: Traffic | None, vi
             )
             try:
                 outside.prove(
-                    inventory, prepared.application, plan, view.say, prepared.cluster.verify_release
+                    prepared.inventory, prepared.application, plan, view.say, prepared.cluster.verify_release
                 )
             except FailedError as error:
                 raise FailedError(f"{error.message}{run.ends()}", hint=error.hint) from None
@@ -192,11 +193,13 @@ class Run:
         view: ProgressView,
         record: Record,
         stopping: threading.Event,
+        marker: Callable[[str, Collection[str]], list[str]] | None = None,
     ) -> None:
         self._plan, self._settings, self._cluster, self._stopping = plan, settings, cluster, stopping
         self._progress = Progress(
             plan, cluster, watch, view, record, stopping, answered_seconds=min(5.0, settings.bake_seconds)
         )
+        self._progress.marker = marker
         self._switcher = self._progress.switcher
         self._bake = Bake(settings, cluster, watch, self._progress, stopping)
         self._rollback = Rollback(self._progress)
@@ -215,6 +218,7 @@ class Run:
         try:
             try:
                 self._forward()
+                progress.mark_left_out(target)
                 progress.sweep()
             except OverBudgetError:
                 self._end_over_budget()

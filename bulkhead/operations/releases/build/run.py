@@ -15,7 +15,7 @@ from bulkhead.config.ansible_values import resolved
 from bulkhead.config.application import Application
 from bulkhead.config.inventory import Host, Inventory, store_of
 from bulkhead.config.tiers import tiers_of
-from bulkhead.errors import CommandError, HostError, SettingsError
+from bulkhead.errors import CommandError, HostError, SettingsError, UnreachableError
 from bulkhead.node.credentials import is_ambiguous
 from bulkhead.operations.releases.build import additions, inputs, unit
 from bulkhead.operations.releases.build.inputs import Inputs, lock_key, release_id, source_archive
@@ -44,6 +44,19 @@ def builder_of(inventory: Inventory) -> Host:
     return builders[0]
 
 
+def _reachable_builder(inventory: Inventory, connections: Connections, say: Say) -> Host:
+    """The first that responds, so that builds share one cache."""
+    first, builders = builder_of(inventory), inventory.hosts("builders")
+    for builder in builders if len(builders) > 1 else ():
+        try:
+            connections.run(builder, "true", sudo=False)
+        except UnreachableError as error:
+            say(f"Left out the builder {error.message}")
+        else:
+            return builder
+    return first
+
+
 def platform_of(connections: Connections, builder: Host) -> Platform:
     return _about(connections, builder)[0]
 
@@ -56,6 +69,10 @@ def _about(connections: Connections, builder: Host, needed_format: int = FORMAT)
         reason = f"the builder did not report its platform: {error.reason}"
         if isinstance(error, CommandError) and "type `build-release" in error.output:
             reason = "its build program is older than this version of Bulkhead."
+        if isinstance(error, UnreachableError):
+            error.hint += (
+                "\n  Or add another host to `builders`, and run: bulkhead converge builders --limit HOST"
+            )
         raise HostError(builder.name, reason, hint=error.hint or "Run: bulkhead converge builders") from None
     if about["format"] < needed_format:
         raise HostError(
@@ -69,7 +86,7 @@ def _about(connections: Connections, builder: Host, needed_format: int = FORMAT)
 def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, revision: str = "") -> Release:
     """Returns the release of the current source, or of a revision. Builds it unless the store has it."""
     application = inventory.checked_application()
-    builder = builder_of(inventory)
+    builder = _reachable_builder(inventory, connections, say)
     secrets = secrets_of(builder)
     build_inputs = inputs.read(application, revision)
     needed_format = RUNTIMES_FORMAT if application.python or application.frontends else FORMAT

@@ -15,7 +15,7 @@ from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.application import Application
-from bulkhead.config.inventory import Inventory
+from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import FATAL, Error, HostError
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.stop import StoppedError
@@ -51,6 +51,8 @@ class RealPools(Remote):
         super().__init__(inventory, connections, actions)
         self.pools = pools_of(application)
         self.has_balancers = bool(inventory.hosts("load_balancers"))
+        # They get the marks, but their statistics are ignored.
+        self.skipped_balancers: Sequence[Host] = ()
         self._statistics_lock = threading.Lock()
         self._balancers: Balancers = {}
         self._fresh_until = 0.0  # time.monotonic()
@@ -60,7 +62,7 @@ class RealPools(Remote):
         copies the marks when it starts. One that only the controller cannot reach keeps its old marks."""
         names = [f"{pool.backend}/{host}" for pool in pools]
         results = self._connections.map_hosts(
-            self._inventory.hosts("load_balancers"),
+            [*self._inventory.hosts("load_balancers"), *self.skipped_balancers],
             lambda lb: MARKS.run(self._actions, lb, mark, *names, seconds=MARK_TIMEOUT_SECONDS),
         )
         # The next drain must see the state after this mark.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bulkhead.config.tiers import CATCH_UP_UNIT
 from bulkhead.node.release.host import SERVICES_DIRECTORY
 from bulkhead.operations.skeleton.membership import Membership
 
@@ -13,7 +14,7 @@ class AppServers(Membership):
 
     def units(self) -> tuple[str, ...]:
         application = self.survey.inventory.application["name"]
-        return ("request-*", "repository-sshd.service", f"{application}-*", "volume-backup*")
+        return (CATCH_UP_UNIT, "request-*", "repository-sshd.service", f"{application}-*", "volume-backup*")
 
     def own_units(self) -> tuple[str, ...]:
         application = self.survey.inventory.application

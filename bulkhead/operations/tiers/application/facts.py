@@ -85,7 +85,8 @@ def listing(connections: Connections, host: Host) -> Mapping[str, Any]:
 def node_of(
     name: str, listing: Mapping[str, Any], application: Application, has_pools: bool, has_queues: bool
 ) -> AppNode:
-    current = listing["current"]
+    mark, missed = listing.get("mark", {}), (listing.get("behind") or {}).get("release")
+    current = None if missed else listing["current"]  # a stale release must not become a rollback target
     drained = listing.get("drained") is not None
     background = services_of(application.model_dump())
     services: dict[str, set[str]] = {
@@ -118,6 +119,9 @@ def node_of(
         archive_free_bytes=listing.get("archive_free_bytes"),
         settings=listing.get("settings", {}).get("running"),
         description=listing.get("description", {}),
+        mark_serial=mark.get("serial"),
+        marks_others=bool(mark.get("missed")),
+        missed=missed,
         packages=frozenset(
             record["packages"] for record in listing["releases"].values() if record and record.get("packages")
         ),
@@ -189,7 +193,7 @@ def _require_nodes(facts: DeployFacts, max_failed: int) -> None:
     if len(facts.lost) > max_failed:
         raise RefusedError(
             f"{len(facts.lost)} of {len(facts.lost) + len(facts.nodes)} hosts are unreachable:{reasons}",
-            hint=f"Restore them (see `bulkhead status`), or skip them: --max-failed {len(facts.lost)}",
+            hint=f"Restore them (see `bulkhead status`), or leave them out: --skip {','.join(facts.lost)}",
         )
 
 

@@ -28,6 +28,9 @@ class AppNode:
     description: Mapping[str, str] = field(default_factory=dict)  # digests of the converged fields
     changed_settings: tuple[str, ...] = ()  # names of those that this operation changes
     packages: frozenset[str] = frozenset()  # digests of those that its releases can share
+    mark_serial: int | None = 0  # see node/release/marks.py; None if its program is too old
+    marks_others: bool = False  # its mark names hosts that have missed a deploy
+    missed: str | None = None  # the live release, until this host has caught up with it
 
     @property
     def later(self) -> tuple[str, ...]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bulkhead.config.background import needs_workers
+from bulkhead.config.tiers import CATCH_UP_UNIT
 from bulkhead.node.release.host import DRAIN_MARK, SERVICES_DIRECTORY
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.survey import Survey
@@ -21,7 +22,7 @@ class Workers(Membership):
         self.minimum = int(needs_workers(survey.inventory.application))
 
     def units(self) -> tuple[str, ...]:
-        return (f"{self.survey.inventory.application['name']}-*", "volume-backup*")
+        return (CATCH_UP_UNIT, f"{self.survey.inventory.application['name']}-*", "volume-backup*")
 
     def own_units(self) -> tuple[str, ...]:
         name = self.survey.inventory.application["name"]

@@ -2,6 +2,7 @@
 # Variables of role release, the same on every host that runs the application.
 release_application: "{{ application.name }}"
 release_migrate: "{{ application.migrate | default([]) }}"
+release_hosts: "{{ groups | tier_hosts(runs_application=true) | node_servers(hostvars) }}"
 release_pki_group: "{{ pki_group }}"
 release_trusted_certificates: >-
   {{ [pki_ca_certificate] + pki_trusted_certificates | default([])

@@ -1,0 +1,96 @@
+"""Hosts that a deploy or rollback leaves out. It marks them on the others, so that they catch up (ADR 44)."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
+
+from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.lock import Actions
+from bulkhead.config.inventory import Inventory
+from bulkhead.config.own_settings import Settings
+from bulkhead.errors import FATAL, Error, SettingsError
+from bulkhead.node.application.service_environment import digests
+from bulkhead.operations.commands.deploy.plan import DeployPlan
+from bulkhead.operations.releases.program import call
+from bulkhead.operations.tiers.application import facts
+
+MARK_SECONDS = 60
+
+
+def parse(inventory: Inventory, option: str | None) -> list[str]:
+    """The hosts of --skip."""
+    names = [inventory.host(name).name for name in dict.fromkeys((option or "").replace(",", " ").split())]
+    if names and all(host.name in names for host in inventory.hosts("app_servers")):
+        raise SettingsError(f"--skip {option} leaves no application server.", hint="Skip fewer hosts.")
+    return names
+
+
+def without(inventory: Inventory, skipped: Collection[str]) -> Inventory:
+    """The inventory that the rollout works on. It keeps the only builder or load balancer."""
+    groups = dict(inventory.groups)
+    for tier in ("app_servers", "workers", "builders", "load_balancers"):
+        remaining = tuple(host.name for host in inventory.hosts(tier) if host.name not in skipped)
+        if remaining or tier == "workers":
+            groups[str(inventory.variables.get(f"{tier}_group", tier))] = remaining
+    return replace(inventory, groups=groups) if skipped else inventory
+
+
+def host_specific(settings: Mapping[str, Settings], host: str) -> dict[str, str | None]:
+    """Digests of the host's settings that some other host does not share. None: it does not have that one."""
+    own = digests(settings[host])
+    return {
+        name: own.get(name) for other in settings.values() for name, _ in digests(other).items() ^ own.items()
+    }
+
+
+@dataclass(frozen=True)
+class Marker:
+    inventory: Inventory
+    connections: Connections
+    actions: Actions
+    plan: DeployPlan
+    settings: Mapping[str, Settings]  # of all hosts
+
+    def __call__(self, release: str, failed: Collection[str]) -> list[str]:
+        """Call it once `release` is live. Returns the hosts that will catch up."""
+        plan = self.plan
+        listings = self.connections.map_hosts(
+            [self.inventory.host(name) for name in failed if name in plan.nodes],
+            lambda host: facts.listing(self.connections, host),
+        )
+        missed = {*plan.lost, *plan.skipped}
+        missed |= {name for name, listing in listings.items() if isinstance(listing, Error)}
+        missed |= {
+            name
+            for name, node in plan.nodes.items()
+            if node.missed and (name in failed or release != plan.target.id)
+        }
+        sources = [
+            node
+            for name, node in plan.nodes.items()
+            if name not in missed
+            and node.mark_serial is not None
+            and (name not in failed if release == plan.target.id else plan.before[name] == release)
+        ]
+        # If no application server has the release, the unreachable ones may be the only ones that serve.
+        if not any(node.has_pools and (missed or node.marks_others) for node in sources):
+            return []
+        mark = {
+            # The time outranks a mark that only an unreachable host knows.
+            "serial": max(int(time.time()), *((node.mark_serial or 0) + 1 for node in plan.nodes.values())),
+            "release": release,
+            "missed": {name: host_specific(self.settings, name) for name in missed},
+        }
+        results = self.connections.map_hosts(
+            [self.inventory.host(node.host) for node in sources],
+            lambda host: call(self.actions, host, "mark", MARK_SECONDS, json.dumps(mark)),
+        )
+        for result in results.values():
+            if isinstance(result, FATAL):
+                raise result
+        if all(isinstance(result, Error) for result in results.values()):  # one host passes it on to all
+            answers_of(results, doing=f"Recording which hosts have missed {release}")
+        return sorted(missed)
