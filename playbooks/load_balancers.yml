@@ -27,6 +27,17 @@
       bulkhead_checkpoint: {end_of_play: true}
       tags: always
 
+# On all hosts at once: they would vote out one that does not run the service yet.
+- name: DNS failover
+  hosts: load_balancers
+  gather_facts: false
+  roles:
+    - role: dns_failover
+  post_tasks:
+    - name: Finish the play
+      bulkhead_checkpoint: {end_of_play: true}
+      tags: always
+
 # After all load balancers, because the CA may send its challenge to any of them.
 - name: Public certificates
   hosts: load_balancers

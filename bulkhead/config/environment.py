@@ -253,6 +253,9 @@ class LoadBalancer(Lenient):
     public_address: SshAddress | None = Field(
         None, description="Without VIPs: where users reach this host. Default: `ansible_host`."
     )
+    public_address_ipv6: Address | None = Field(
+        None, description="With DNS failover: the address in this host's AAAA record."
+    )
     accepts_public_traffic: bool = Field(
         True,
         strict=True,

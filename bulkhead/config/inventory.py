@@ -118,6 +118,12 @@ class Inventory:
         )
 
     @property
+    def dns_failover_hosts(self) -> list[str]:
+        """The load balancers that the cluster itself takes out of DNS."""
+        owners = (address.owner for address in self.own_addresses)
+        return [name for name in owners if self.everyone[name].variables.get("dns_failover_provider")]
+
+    @property
     def public_addresses(self) -> list[str]:
         return [vip.address for vip in self.public]
 

@@ -134,3 +134,18 @@ def ansible_environment() -> dict[str, str]:
 
 def _is_lab_with_layout() -> bool:
     return not os.environ.get("ANSIBLE_INVENTORY") and (project() / ".lab" / LAB_LAYOUT).is_dir()
+
+
+def project_script(name: str, variable: str) -> str:
+    """The path of a script in the project, which `variable` names."""
+    path = project() / Path(name).expanduser()
+    try:
+        content = path.read_bytes()
+    except OSError as error:
+        raise ValueError(f"{variable}: cannot read {path}: {error.strerror}. Correct the path.") from None
+    first_line = content.partition(b"\n")[0]
+    if not first_line.startswith(b"#!") or first_line.endswith(b"\r"):
+        raise ValueError(
+            f"{variable}: {path} must start with a line such as #!/bin/sh, with Unix line endings."
+        )
+    return str(path)

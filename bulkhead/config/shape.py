@@ -141,6 +141,16 @@ def own_addresses(hosts: Iterable[str], hostvars: Mapping[str, Mapping[str, Any]
     ]
 
 
+def published_addresses(
+    balancers: Iterable[Mapping[str, str]], hostvars: Mapping[str, Mapping[str, Any]]
+) -> dict[str, list[str]]:
+    """All addresses that DNS may have for each load balancer, from the result of own_addresses()."""
+    return {
+        entry["name"]: [entry["address"], *filter(None, [hostvars[entry["name"]].get("public_address_ipv6")])]
+        for entry in balancers
+    }
+
+
 def interface_of(address: str, node_networks: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
     """The interface for an address, as {interface, prefix, cidr}. Uses the narrowest matching network."""
     ip = ipaddress.ip_address(address)
@@ -245,6 +255,7 @@ FILTERS = (
     node_servers,
     addresses_of_kind,
     own_addresses,
+    published_addresses,
     interface_of,
     postgres_sizing,
     connection_limit,

@@ -12,6 +12,7 @@ from bulkhead.preflight import (
     background,
     capacity,
     certificates,
+    dns_failover,
     extensions,
     firewall,
     groups,
@@ -42,6 +43,7 @@ RULES = (
     settings.check,
     certificates.check,
     acme.check,
+    dns_failover.check,
     arguments.check,
 )
 

@@ -19,7 +19,7 @@ def drift(judge: Judge) -> None:
     fields: dict[str, list[str]] = {}
     settings: dict[str, list[str]] = {}
     for node in judge.facts.nodes.values():
-        if node.release and node.release.description:
+        if node.release and node.release.description and not node.release.behind:
             host = judge.inventory.host(node.host)
             expected = converged_fields(host.variables.get("application", {}))
             fields[node.host] = differing(node.release.description, expected)

@@ -27,6 +27,7 @@ from bulkhead.status.host_facts import Facts, HostFacts
 from bulkhead.status.outside import Answer
 from bulkhead.status.tier import Request, Response
 from bulkhead.status.tiers.catalog import CATALOG
+from bulkhead.status.tiers.load_balancers import dns
 
 HOSTS_TIMEOUT_SECONDS = 3.5
 # The longer timeout: for a host that is connected but busy, and for all hosts if many are slow, because this
@@ -57,10 +58,14 @@ def gather(inventory: Inventory, connections: Connections) -> Facts:
     _join(requests, until=started + HOSTS_TIMEOUT_SECONDS)
     timeout = Answer(None, round((time.monotonic() - started) * 1000), "timed out")
     targets = query.result(started + HOSTS_TIMEOUT_SECONDS - time.monotonic())
+    answers = {address.name: responses.get(address.name, timeout) for address in inventory.public}
+    failing = [name for name, answer in answers.items() if not answer.good]
+    in_dns = dns.still_published(inventory, nodes, failing)
     return Facts(
         seconds=time.monotonic() - started,
         nodes=nodes,
-        answers={address.name: responses.get(address.name, timeout) for address in inventory.public},
+        answers=answers,
+        in_dns=in_dns,
         targets=targets,
     )
 

@@ -83,6 +83,7 @@ class Release:
     timers: Mapping[str, TimerState] = field(default_factory=dict)
     settings: Mapping[str, str] | None = None  # digests of those that were last deployed or converged
     description: Mapping[str, str] = field(default_factory=dict)  # digests of the converged fields
+    behind: Mapping[str, Any] | None = None  # after a missed deploy: `release`, `changed` and `error`
 
 
 @dataclass(frozen=True)
@@ -139,6 +140,7 @@ class HostFacts:
     )  # by name; see status/tiers/load_balancers/acme.py
     public_drained: bool = False  # a load balancer whose health URL fails on purpose
     firewall: bool | None = None  # collected only where the inventory enables it
+    dns_failover: Mapping[str, Any] = field(default_factory=dict)  # see dns_records.reconcile()
 
     @property
     def outdated(self) -> bool:
@@ -158,6 +160,7 @@ class Facts:
     nodes: Mapping[str, HostFacts]
     answers: Mapping[str, Answer]  # by the address's name
     targets: cloud_targets.Targets | None = None  # of a cloud's load balancer
+    in_dns: frozenset[str] = frozenset()  # failing load balancers that clients may still resolve to
 
 
 def parse_etcd_members(members: Iterable[Mapping[str, Any]]) -> tuple[EtcdMember, ...]:

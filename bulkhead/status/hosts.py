@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from bulkhead.cluster.connections import ssh_command
 from bulkhead.config.problem import listed
-from bulkhead.config.tiers import TIERS
+from bulkhead.config.tiers import CATCH_UP_UNIT, TIERS
 from bulkhead.status import operations
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import NOT_INSTALLED, HostFacts
@@ -45,6 +45,22 @@ def unreachable(judge: Judge) -> Mapping[str, str]:
     return reasons
 
 
+def missed_deploys(judge: Judge) -> None:
+    """Call it before the tiers' checks, whose findings for these hosts would only be effects."""
+    for host, node in judge.facts.nodes.items():
+        if not (node.release and (behind := node.release.behind)):
+            continue
+        state, hint = "is catching up", judge.journal(host, CATCH_UP_UNIT)
+        if behind["changed"]:
+            state = f"needs a converge, because {listed(behind['changed'])} changed"
+            hint = judge.converge("site")
+        elif behind["error"]:
+            state, hint = f"cannot catch up: {behind['error']}", f"bulkhead deploy {behind['release']}"
+        message = f"{host} missed the deploy of {behind['release']}. It is out of service, and {state}"
+        judge.report(Code.deploy_missed, host, message, hint)
+        judge.behind.add(host)
+
+
 def releases(judge: Judge) -> tuple[Releases, ...]:
     rows = []
     for node in judge.reached("app_servers"):
@@ -63,7 +79,7 @@ def releases(judge: Judge) -> tuple[Releases, ...]:
                 hint = judge.journal(node.host, f"'{judge.application}-{pool}@*'")
                 judge.report(Code.pool_release_outdated, node.host, message, hint)
         rows.append(Releases(node.host, release_state.current, release_state.running, not behind))
-    current = {row.current for row in rows}
+    current = {row.current for row in rows if row.host not in judge.behind}
     if current == {None}:
         judge.report(Code.release_missing, judge.environment, "no release is deployed", "bulkhead deploy")
     elif len(current) > 1 and operations.open_rollout(judge) is None:

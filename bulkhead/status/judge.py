@@ -58,6 +58,7 @@ class Judge:
     non_members: set[tuple[str, str]] = field(default_factory=set)  # group and host; see membership.py
     retired: set[str] = field(default_factory=set)  # hosts that are deliberately out of service
     back_ends: Mapping[str, Callable[..., Any]] = field(default_factory=dict)  # those of every TierStatus
+    behind: set[str] = field(default_factory=set)  # hosts that have missed a deploy
 
     def report(self, code: Code, subject: str | Iterable[str], message: str, hint: str) -> None:
         """Adds a finding or a notice. A host in several tiers gets the same finding only once."""
@@ -68,6 +69,8 @@ class Judge:
             (code.tier, finding.subject) in self.non_members or finding.subject in self.retired
         ):
             return  # that the host has not joined, or has left, is the cause
+        elif not finding.outage and code.tier in (codes.APP, codes.WORK) and finding.subject in self.behind:
+            return
         elif not any((other.code, other.what) == (finding.code, message) for other in self.findings):
             self.findings.append(finding)
 

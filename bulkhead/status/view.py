@@ -102,6 +102,7 @@ def view(inventory: Inventory, facts: Facts) -> View:
     public_certificates = acme.public_certificates(judge)
     logins.logins(judge)
     membership.membership(judge)
+    hosts.missed_deploys(judge)
     # Findings keep this order, after those that affect clients.
     sections: dict[str, Any] = {
         "unreachable": hosts.unreachable(judge),

@@ -19,6 +19,7 @@ from bulkhead.config.defaults import completed
 from bulkhead.config.host_variables import values_of
 from bulkhead.config.logins import previous_logins
 from bulkhead.config.memory import APPLICATION, divide
+from bulkhead.config.places import project_script
 from bulkhead.config.schema import plain
 from bulkhead.config.sizes import BEAT_MEGABYTES, HostCapacity, nodes_of, peak
 from bulkhead.config.tiers import TIERS
@@ -112,21 +113,6 @@ def project_program(name: str, variable: str) -> dict[str, str]:
     if not content.startswith(b"\x7fELF"):
         raise ValueError(f"{variable}: {path} is not a Linux program. If it is an archive, unpack it first.")
     return {"path": str(path), "digest": hashlib.sha256(content).hexdigest()[:12]}
-
-
-def project_script(name: str, variable: str) -> str:
-    """The path of a script in the project, which `variable` names."""
-    path = places.project() / Path(name).expanduser()
-    try:
-        content = path.read_bytes()
-    except OSError as error:
-        raise ValueError(f"{variable}: cannot read {path}: {error.strerror}. Correct the path.") from None
-    first_line = content.partition(b"\n")[0]
-    if not first_line.startswith(b"#!") or first_line.endswith(b"\r"):
-        raise ValueError(
-            f"{variable}: {path} must start with a line such as #!/bin/sh, with Unix line endings."
-        )
-    return str(path)
 
 
 class FilterModule:

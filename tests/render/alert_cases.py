@@ -114,6 +114,9 @@ CASES = {
             for name in ("lb1", "lb2")
         ),
     ),
+    "dead host in DNS": fires("DeadHostInDNS", s("bulkhead_dead_host_in_dns", 1, name="lb2", host="app1")),
+    "expired DNS token": fires("DNSFailoverFailing", s("bulkhead_dns_failover_failing", 1, host="lb1")),
+    "missed deploy": fires("DeployMissed", s("bulkhead_deploy_missed", 1, host="app1")),
     "forgotten drain of a load balancer": fires(
         "LoadBalancerDrained", s("bulkhead_load_balancer_drained", 1, host="lb1")
     ),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import http.client
-import ipaddress
 import secrets
 import socket
 import ssl
@@ -11,6 +10,7 @@ from collections.abc import Mapping
 from contextlib import closing
 
 from bulkhead.node.acme.settings import Settings
+from bulkhead.node.load_balancers.dns_lookup import resolve
 
 HTTP_PORT, HTTPS_PORT = 80, 443
 TIMEOUT_SECONDS = 5
@@ -38,11 +38,7 @@ def silent_addresses(settings: Settings, name: str) -> list[str]:
 
 
 def _responses(settings: Settings, name: str) -> dict[str, str | None]:
-    records = socket.getaddrinfo(name, HTTP_PORT, type=socket.SOCK_STREAM)
-    # /etc/hosts often maps the host's own name to loopback, which says nothing about DNS.
-    addresses = {str(record[4][0]) for record in records}
-    public = sorted(address for address in addresses if not ipaddress.ip_address(address).is_loopback)
-    return {address: request(settings, name, address) for address in public[:MAX_ADDRESSES]}
+    return {address: request(settings, name, address) for address in sorted(resolve(name))[:MAX_ADDRESSES]}
 
 
 def verdict(responses: Mapping[str, str | None]) -> str:

@@ -15,6 +15,7 @@ HOLD = pathlib.Path("/run/keepalived/hold")
 DRAIN_MAP = pathlib.Path("/etc/haproxy/maps/drain.map")
 TRAFFIC = pathlib.Path("/run/haproxy-meter/summary.json")
 TRAFFIC_MAX_AGE_SECONDS = 60
+DNS_STATE = pathlib.Path("/run/bulkhead-dns-failover/state.json")
 ACME = pathlib.Path("/var/lib/bulkhead/acme.json")
 ACME_MAX_AGE_SECONDS = 3 * 3600  # a run with a slow DNS provider takes long
 
@@ -74,6 +75,11 @@ def traffic(_settings: Settings) -> Any:
 def public_drained(_settings: Settings) -> bool:
     """Whether the health URL fails on purpose (load_balancers/haproxy_drain.py)."""
     return DRAIN_MAP.exists() and bool(DRAIN_MAP.read_text().strip())
+
+
+def dns_failover(_settings: Settings) -> dict[str, Any]:
+    """The state of the records (dns_records.reconcile). Empty if the service does not run."""
+    return dict(json.loads(DNS_STATE.read_text())) if DNS_STATE.exists() else {}
 
 
 def holds(_settings: Settings) -> list[str]:

@@ -15,6 +15,8 @@ from bulkhead.node.application.process import RUNS
 from bulkhead.node.brokers.login import broker_login
 from bulkhead.node.caches.login import cache_login
 from bulkhead.node.databases.login import database_login
+from bulkhead.node.load_balancers.dns_lookup import may_resolve_to
+from bulkhead.node.load_balancers.probe import dns_failover
 from bulkhead.node.metrics.gauges import Sample, gauge
 from bulkhead.node.probing import PKI, Settings
 from bulkhead.node.release import host
@@ -39,6 +41,9 @@ def release(settings: Settings) -> Iterator[Sample]:
     yield gauge("release_info", 1, release=report["current"] or "")
     if settings["is_worker"]:
         yield gauge("worker_drained", report["drained"] is not None)
+    if report.get("behind"):
+        yield gauge("deploy_missed", 1)
+        return
     if not report["current"]:
         return
     wanted = this_host.wanted
@@ -102,11 +107,18 @@ def endpoints(settings: Settings) -> Iterator[Sample]:
             yield from samples
         # The site is up while any load balancer serves on its own address.
         results = list(pool.map(check, settings.get("hosts", [])))
-    for is_up, _ in results:
+    for endpoint, (is_up, _) in zip(settings.get("hosts", []), results, strict=True):
         yield gauge("host_endpoint_up", is_up.value, **is_up.labels)
+        if name := settings["public_name"]:
+            yield gauge("dead_host_in_dns", not is_up.value and _is_in_dns(name, endpoint), **is_up.labels)
     if results:
         is_up, seconds = min(results, key=lambda samples: (-samples[0].value, samples[1].value))
         yield from (gauge(sample.name, sample.value, name="public") for sample in (is_up, seconds))
+
+
+def _is_in_dns(name: str, endpoint: Mapping[str, str]) -> bool:
+    published = dns_failover({}).get("published")
+    return endpoint["name"] in published if published else may_resolve_to(name, endpoint["address"])
 
 
 def _responds(address: str, context: ssl.SSLContext, settings: Settings) -> bool:

@@ -69,6 +69,8 @@ def vips(settings: Settings) -> Iterator[Sample]:
 def own_address(settings: Settings) -> Iterator[Sample]:
     """For a load balancer without VIPs. With them, lb-invariants reports the certificates."""
     yield gauge("load_balancer_drained", probe.public_drained(settings))
+    if state := probe.dns_failover(settings):
+        yield gauge("dns_failover_failing", bool(state["error"]))
     for file, days in hand_over.certificates().items():
         yield gauge("load_balancer_certificate_days", days, file=file)
 

@@ -26,6 +26,9 @@ def monitors(judge: Judge) -> None:
     """Call it last: a target that is down is not reported if its host already has a finding."""
     nodes = judge.nodes("monitors")
     if not nodes:
+        message = "Nobody would be notified of a failure: the cluster has no monitors"
+        hint = f"{judge.converge('site')}   # after you have added some (docs/monitoring.md)"
+        judge.report(Code.nobody_notified, judge.environment, message, hint)
         return
     explained = {name for finding in judge.findings for name in finding.subject.split(",")}
     receivers = _receivers(judge, nodes[0])
@@ -46,11 +49,16 @@ def monitors(judge: Judge) -> None:
 
 def _receivers(judge: Judge, node: HostFacts) -> set[str] | None:
     """The names in the inventory, or None if operations cannot read them. Reports missing kinds."""
-    receivers = judge.inventory.host(node.host).variables.get(RECEIVERS) or {}
+    configured = judge.inventory.host(node.host).variables.get(RECEIVERS)
+    receivers = configured or {}
     if not isinstance(receivers, dict) or not all(isinstance(entry, dict) for entry in receivers.values()):
         return None  # a template, or a mistake that preflight reports
     kinds = {str(receiver.get("kind")) for receiver in receivers.values()}
     hint = f"{judge.converge('monitors')}   # after you have added one to {RECEIVERS} (docs/monitoring.md)"
+    if configured == {}:  # as `bulkhead new` writes it
+        message = "Nobody would be notified of a failure: the monitors have no receiver"
+        judge.report(Code.nobody_notified, judge.environment, message, hint)
+        return set()
     if not kinds - {HEARTBEAT}:
         message = "the monitors have no receiver, so alerts reach no one"
         judge.report(Code.monitor_no_receiver, judge.environment, message, hint)

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from cluster_fakes import HOSTS, cluster_of, facts, inventory
-from finding_checks import finding
+from finding_checks import finding, notices
 
 from bulkhead.cluster import backups, patroni
 from bulkhead.cluster.disks import BACKUPS, Disk
@@ -126,12 +126,12 @@ def test_disabled_backups_are_a_finding() -> None:
 def test_backups_on_database_hosts_are_a_notice() -> None:
     shared = {**HOSTS, "builders": ["db3"]}
     report = see(facts(), inventory(shared))
-    (notice,) = report.notices
+    (notice,) = notices(report)
     assert (notice.code, notice.subject) == ("backup_on_database_hosts", "db1,db2")
     assert "backup_s3" in notice.hint
     assert report.findings == ()
-    assert see(facts(), inventory(shared, backup_s3={"bucket": "example"})).notices == ()
-    assert see(facts(), inventory({**shared, "backups": ["db1", "lb1"]})).notices == ()
+    assert notices(see(facts(), inventory(shared, backup_s3={"bucket": "example"}))) == []
+    assert notices(see(facts(), inventory({**shared, "backups": ["db1", "lb1"]}))) == []
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,7 @@ from bulkhead.operations.tiers.load_balancers.own_addresses import OwnAddressSer
 from bulkhead.status.facts import parts_of
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.outside import Answer
+from bulkhead.status.tiers.load_balancers import dns
 from bulkhead.status.view import view
 from tests.unit.config.test_application import TCP_POOL
 from tests.unit.config.test_preflight import World
@@ -95,6 +96,14 @@ def test_status_does_not_require_keepalived():
 def test_site_is_down_only_if_every_address_fails(answers, codes, exit_code):
     report = view(without_vips(), replace(facts(), answers=dict(zip(("lb1", "lb2"), answers, strict=True))))
     assert ({finding.code for finding in report.findings}, report.exit_code) == (codes, exit_code)
+
+
+@pytest.mark.parametrize(("published", "exit_code"), [(["lb1"], 5), (["lb1", "lb2"], 6)])
+def test_dead_host_is_critical_until_it_has_left_dns(published, exit_code):
+    cluster = without_vips(public_names=["shop.example"])
+    seen = facts(lb1=replace(facts().nodes["lb1"], dns_failover={"published": published}))
+    in_dns = dns.still_published(cluster, seen.nodes, ["lb2"])
+    assert view(cluster, replace(seen, answers={"lb1": GOOD, "lb2": DEAD}, in_dns=in_dns)).exit_code == exit_code
 
 
 def test_status_reports_a_drain():

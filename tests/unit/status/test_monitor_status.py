@@ -124,3 +124,10 @@ def test_active_silence_is_one_notice_without_control_characters() -> None:
     (notice,) = (notice for notice in report.notices if notice.code == "alerts_silenced")
     assert (report.exit_code, notice.hint) == (0, "bulkhead silence --expire 0123abcd")
     assert notice.what.isprintable()
+
+
+def test_cluster_that_notifies_nobody_is_healthy_and_says_so() -> None:
+    alertmanager = replace(ALERTMANAGER, receivers=frozenset())
+    nodes = {name: monitor(name, alertmanager=alertmanager) for name in GROUPS["monitors"]}
+    for report in (status({}, **nodes), view(inventory(), facts())):
+        assert (codes(report), notices(report)) == ([], ["nobody_notified"])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from bulkhead.config.problem import listed
-from bulkhead.config.tiers import TIERS
+from bulkhead.config.tiers import DNS_UNIT, TIERS
 from bulkhead.errors import RefusedError
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.survey import Survey
@@ -17,6 +17,7 @@ class LoadBalancers(Membership):
     more_units = (
         "bulkhead-acme.*",
         "bulkhead-lb-invariants.*",
+        DNS_UNIT,
         "keepalived.service",
         "bulkhead-cloud-addresses.service",
     )
@@ -49,7 +50,7 @@ class LoadBalancers(Membership):
         return [
             f"Add {address.address} ({name}) to DNS or to your provider's load balancer."
             for address in self.survey.inventory.own_addresses
-            if address.owner == name
+            if address.owner == name and name not in self.survey.inventory.dns_failover_hosts
         ]
 
     def units(self) -> tuple[str, ...]:

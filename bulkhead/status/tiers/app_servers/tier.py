@@ -7,7 +7,7 @@ from typing import Any
 
 from bulkhead.cluster import volume_backups
 from bulkhead.cluster.busy import parse as parse_busy
-from bulkhead.config.tiers import TIERS
+from bulkhead.config.tiers import CATCH_UP_UNIT, TIERS
 from bulkhead.node.application import probe
 from bulkhead.status import hosts, pools
 from bulkhead.status.host_facts import Release, TimerState
@@ -32,6 +32,7 @@ def _release(report: Mapping[str, Any]) -> Release:
         drained=report.get("drained"),
         said=dict(report.get("said", {})),
         settings=report.get("settings", {}).get("applied"),
+        behind=report.get("behind"),
         description=report.get("description", {}),
     )
 
@@ -44,6 +45,8 @@ def _request(request: Request) -> None:
     inventory = request.inventory
     if request.is_in("app_servers") or request.is_in("workers"):
         request.settings["environment_file"] = f"/etc/{inventory.application.get('name', '')}/environment"
+        if len({host.name for host in (*inventory.hosts("app_servers"), *inventory.hosts("workers"))}) > 1:
+            request.services.append(CATCH_UP_UNIT)
     if request.host.name in volume_backups.hosts(inventory).values():
         request.parts.append(probe.volume_backups)
 

@@ -81,8 +81,6 @@ def _report_failing(
     target = f"[{address.address}]" if ":" in address.address else address.address
     message = f"{_label(address)} fails its health check: {problem}"
     hint = f"curl -vk https://{target}{path}"
-    if others_serve:
-        hint += "   # if nothing checks its health URL, remove its DNS record for now"
     judge.report(
         Code.host_endpoint_failing if others_serve else Code.endpoint_failing, address.name, message, hint
     )

@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from typing import Any
 
 from bulkhead.cluster import haproxy
-from bulkhead.config.tiers import VIP_UNITS
+from bulkhead.config.tiers import DNS_UNIT, VIP_UNITS
 from bulkhead.node.load_balancers import probe
 from bulkhead.node.load_balancers.cloud_addresses import Seen
 from bulkhead.status.judge import Judge
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
-from bulkhead.status.tiers.load_balancers import addresses, cloud, screen
+from bulkhead.status.tiers.load_balancers import addresses, cloud, dns, screen
 
 
 def cloud_of(data: Mapping[str, Mapping[str, Any]]) -> Mapping[str, Seen]:
@@ -32,6 +32,9 @@ def _request(request: Request) -> None:
     if request.inventory.serves_own_addresses:
         request.parts.append(probe.public_drained)
         request.services = [service for service in request.services if service not in VIP_UNITS]
+    if request.host.name in request.inventory.dns_failover_hosts:
+        request.parts.append(probe.dns_failover)
+        request.services.append(DNS_UNIT)
     if any(vip.in_cloud for vip in request.inventory.virtual_addresses):
         request.parts.append(probe.cloud)
         request.services.append("bulkhead-cloud-addresses.service")
@@ -50,11 +53,13 @@ def _parse(response: Response) -> Fields:
         "given_up": parsed("given_up", tuple) or (),
         "cloud": parsed("cloud", cloud_of) or {},
         "acme": parsed("acme", dict) or {},
+        "dns_failover": parsed("dns_failover", dict) or {},
         "traffic": parsed("traffic", dict),
     }
 
 
 def _check(judge: Judge) -> Fields:
+    dns.check(judge)
     return {
         "addresses": addresses.addresses(judge),
         "load_balancers": addresses.load_balancers(judge),

@@ -6,6 +6,8 @@ exporters_collectors:
       {{ groups | tier_values('units', inventory_hostname)
          | reject('in', [] if cluster_vips else __metrics_vip_units) | list
          + (['bulkhead-firewall.service'] if firewall_enabled | default(false) | bool else [])
+         + (['bulkhead-catch-up.service'] if __metrics_runs_code and release_hosts | length > 1 else [])
+         + (['bulkhead-dns-failover.service'] if inventory_hostname in dns_failover_hosts | default({}) else [])
          + (['pgbouncer.service'] if __metrics_is_database and application.pooling | default('', true) else [])
          + (['bulkhead-cloud-addresses.service'] if keepalived_cloud_addresses | default([]) else []) }}
   certificates: {}

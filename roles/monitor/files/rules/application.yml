@@ -114,6 +114,18 @@ groups:
           description: No host has a release. This is normal in a new cluster until the first deploy.
           runbook_url: docs/alerts.md#releasemissing
 
+      - alert: DeployMissed
+        expr: bulkhead_deploy_missed == 1
+        for: 5m
+        labels: {severity: warning, code: deploy_missed, operations: suppress}
+        annotations:
+          summary: "{{ $labels.host }} has missed a deploy, and is out of service"
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            A host has returned, and cannot catch up by itself. `status` says why. If settings or secrets have changed,
+            run `bulkhead converge`.
+          runbook_url: docs/alerts.md#deploymissed
+
       - alert: ReleaseMismatch
         expr: count by (environment) (count by (environment, release) (bulkhead_release_info)) > 1
         for: 15m

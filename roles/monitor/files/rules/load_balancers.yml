@@ -26,9 +26,33 @@ groups:
           summary: "{{ $labels.host }} does not serve on its public address"
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
-            A load balancer does not serve on its own public address, but others do. If nothing checks its health URL,
-            some users still go there: remove its DNS record until it is back.
+            A load balancer does not serve on its own public address, but others do. `status` shows the error.
           runbook_url: docs/alerts.md#hostendpointfailing
+
+      - alert: DeadHostInDNS
+        expr: |
+          label_replace(min by (environment, name) (bulkhead_dead_host_in_dns), "host", "$1", "name", "(.+)") == 1
+          unless on (environment) max by (environment) (bulkhead_host_endpoint_up) == 0
+        for: 2m
+        labels: {severity: critical, code: dead_host_in_dns}
+        annotations:
+          summary: "{{ $labels.host }} does not serve, and DNS still sends clients to it"
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            A load balancer is down, and its share of new connections fails. Remove its DNS records until it is back.
+            The cluster can do that by itself: see docs/dns.md.
+          runbook_url: docs/alerts.md#deadhostindns
+
+      - alert: DNSFailoverFailing
+        expr: bulkhead_dns_failover_failing == 1
+        for: 10m
+        labels: {severity: warning, code: dns_failover_failing}
+        annotations:
+          summary: DNS failover does not work on {{ $labels.host }}
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            A dead host might stay in DNS. `status` shows the error, often an expired token. See docs/dns.md.
+          runbook_url: docs/alerts.md#dnsfailoverfailing
 
       - alert: LoadBalancerDrained
         expr: bulkhead_load_balancer_drained == 1

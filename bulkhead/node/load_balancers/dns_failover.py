@@ -1,0 +1,133 @@
+"""bulkhead-dns-failover.service: takes failed load balancers out of DNS, and puts them back (ADR 45).
+
+Every load balancer checks all of them, and shares its votes. A change needs a majority, so a partitioned host
+changes nothing. The first host that can reach the provider applies it. Settings come on standard input.
+"""
+
+from __future__ import annotations
+
+import http.client
+import json
+import sys
+import threading
+import time
+from collections.abc import Collection, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+from typing import Any, NoReturn
+
+from bulkhead.node.files import replace
+from bulkhead.node.load_balancers.dns_records import Verdicts, reconcile
+from bulkhead.node.load_balancers.hooks import run_hook
+from bulkhead.node.load_balancers.probe import DNS_STATE
+from bulkhead.node.peers import RESPONSE_SECONDS, PeerGroup, write_json
+
+DRIVER = Path("/usr/local/lib/bulkhead/dns-driver")
+DRIVER_SECONDS = 30
+POLL_SECONDS = 2
+UP, DOWN, DRAINED = "up", "down", "drained"
+# How long a state must last before it counts. A restart of HAProxy or a few lost packets change nothing.
+STABLE_SECONDS = {UP: 20, DOWN: 12, DRAINED: 0}
+# Providers limit their requests: Hetzner to one a second, on average.
+REFRESH_SECONDS, RETRY_SECONDS = 60, 15
+UNKNOWN: dict[str, Any] = {"published": None, "ttl": 0, "error": ""}
+
+
+def check(address: str, path: str) -> str:
+    try:
+        with closing(http.client.HTTPConnection(address, 80, timeout=RESPONSE_SECONDS)) as connection:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            if response.status == http.client.OK:
+                return UP
+            return DRAINED if response.read(100).strip() == DRAINED.encode() else DOWN
+    except (OSError, http.client.HTTPException):
+        return DOWN
+
+
+def majority(ballots: Collection[Verdicts], hosts: Collection[str]) -> dict[str, bool]:
+    """The verdicts that more than half of all hosts share, whether the others have voted or not."""
+    return {
+        host: verdict
+        for host in hosts
+        for verdict in (True, False)
+        if 2 * sum(ballot.get(host) is verdict for ballot in ballots) > len(hosts)
+    }
+
+
+class DnsFailover:
+    def __init__(self, settings: Mapping[str, Any]) -> None:
+        self._settings = settings
+        self.group = PeerGroup(settings["host"], settings["peers"], settings["port"])
+        self._since: dict[str, tuple[str, float]] = {}
+        self._ballot: Verdicts = {}
+        self._applied: Verdicts = {}
+        self._is_active = False
+        self._records = UNKNOWN
+        self._refresh_at = 0.0
+        self._updater: threading.Thread | None = None
+
+    def report(self) -> dict[str, Any]:
+        """For the other hosts."""
+        is_working = self._is_active and not self._records["error"]
+        return {"ballot": self._ballot, "records": self._records if is_working else None}
+
+    def observe(self) -> tuple[dict[str, str], dict[str, Any]]:
+        """The state of every host, and the reports of the others."""
+        group, path = self.group, self._settings["health_path"]
+        addresses = {host: own[0] for host, own in self._settings["addresses"].items()}
+        with ThreadPoolExecutor(len(addresses)) as pool:
+            checks = {host: pool.submit(check, address, path) for host, address in addresses.items()}
+            reports = group.poll(group.others)
+        # One that the others cannot reach has no database, whatever its public address responds.
+        states = {host: checks[host].result() if host in (group.host, *reports) else DOWN for host in checks}
+        if states[group.host] == DOWN:  # behind NAT, a host may not reach its own public address
+            states[group.host] = check(group.addresses[group.host], path)
+        return states, reports
+
+    def decide(self, states: Mapping[str, str], reports: Mapping[str, Any], now: float) -> dict[str, Any]:
+        """Votes, starts an update if one is this host's task, and returns what is known of the records."""
+        for host, state in states.items():
+            if host not in self._since or self._since[host][0] != state:
+                self._since[host] = state, now
+        self._ballot = {
+            host: state == UP
+            for host, (state, since) in self._since.items()
+            if now - since >= STABLE_SECONDS[state]
+        }
+        ballots = [self._ballot, *(report["ballot"] for report in reports.values())]
+        active = sorted(host for host, report in reports.items() if report["records"])
+        has_quorum = 2 * len(ballots) > len(states)
+        self._is_active = has_quorum and all(host > self.group.host for host in active)
+        if not self._is_active:
+            self._records, self._refresh_at = UNKNOWN, 0.0
+            error = f"it reaches too few load balancers on port {self.group.port}"
+            return dict(reports[active[0]]["records"]) if has_quorum else UNKNOWN | {"error": error}
+        verdicts = majority(ballots, states)
+        is_due = bool(verdicts.items() - self._applied.items()) or now >= self._refresh_at
+        # In the background, because the others need this host's votes while its provider hangs.
+        if is_due and not (self._updater and self._updater.is_alive()):
+            self._applied = verdicts
+            self._updater = threading.Thread(target=self._update, args=(verdicts,), daemon=True)
+            self._updater.start()
+        return self._records
+
+    def _update(self, verdicts: Verdicts) -> None:
+        records = reconcile(self._driver, self._settings["names"], self._settings["addresses"], verdicts)
+        if records["error"] not in ("", self._records["error"]):
+            print(f"<3>{records['error']}", flush=True)
+        self._records = records
+        self._refresh_at = time.monotonic() + (RETRY_SECONDS if records["error"] else REFRESH_SECONDS)
+
+    def _driver(self, arguments: Sequence[str]) -> str:
+        return run_hook(DRIVER, arguments, self._settings["secrets"], DRIVER_SECONDS)[1]
+
+
+def main(_arguments: list[str]) -> NoReturn:
+    failover = DnsFailover(json.load(sys.stdin))
+    failover.group.serve(lambda _request, stream: write_json(stream, failover.report()))
+    while True:
+        started = time.monotonic()
+        replace(DNS_STATE, json.dumps(failover.decide(*failover.observe(), started)))
+        time.sleep(max(0.0, started + POLL_SECONDS - time.monotonic()))  # until the next round
