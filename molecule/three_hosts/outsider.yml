@@ -7,5 +7,5 @@
     - name: Add it for this run only
       ansible.builtin.add_host:
         name: outsider
-        ansible_host: 198.18.45.99
+        ansible_host: "{{ lab_network | replace('.0/24', '.99') }}"
       changed_when: false # changes no host

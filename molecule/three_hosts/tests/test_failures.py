@@ -65,7 +65,8 @@ def test_primary_host_dies_and_returns(site: Site, load: Load) -> None:
         with load.counted(f"crash of {primary}, the primary") as counts:
             run("podman", "kill", container(primary))
             killed = time.time()
-        assert {("host_unreachable", primary), ("host_endpoint_failing", primary)} <= findings()
+        codes = ("host_unreachable", "host_endpoint_failing", "dead_host_in_dns")
+        assert {(code, primary) for code in codes} <= findings()
     finally:
         run("podman", "start", container(primary))
     assert healthy_status()["database"]["leader"] != primary

@@ -1,0 +1,17 @@
+---
+all:
+  hosts:
+    host1: {ansible_host: 198.18.58.11, public_address_ipv6: "2001:db8::11"}
+    host2: {ansible_host: 198.18.58.12, public_address_ipv6: "2001:db8::12"}
+    host3: {ansible_host: 198.18.58.13, public_address_ipv6: "2001:db8::13"}
+  children:
+    load_balancers: {hosts: {host1, host2, host3}}
+    app_servers: {hosts: {host1, host2, host3}}
+    databases: {hosts: {host1, host2, host3}}
+    workers: {hosts: {host1, host2, host3}}
+    brokers: {hosts: {host1, host2, host3}}
+    builders: {hosts: {host3, host2, host1}}
+    monitors: {hosts: {host2, host3}}
+  vars:
+    lab_name: bulkhead-dead_host
+    lab_network: 198.18.58.0/24

@@ -1,0 +1,13 @@
+---
+# The layout of `bulkhead new --hosts`, with DNS failover. A fourth host, outside the inventory, serves DNS.
+scenario:
+  name: dead_host
+  test_sequence: [create, prepare, converge, verify, destroy]
+ansible:
+  playbooks:
+    create: ../three_hosts/create.yml
+    converge: ../cluster/converge.yml
+verifier:
+  options:
+    # Shows the figures of docs/dead-host.md.
+    capture: "no"

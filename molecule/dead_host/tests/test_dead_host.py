@@ -1,0 +1,242 @@
+"""The promises of docs/dead-host.md and docs/dns.md. The tests share one cluster."""
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+from name_service import RECORDS, TTL, DnsSite, sampled_clients, zone_lacks
+
+from bulkhead.config import inventory
+from bulkhead.errors import RefusedError
+from bulkhead.status import outside
+from tests.lab_operator import (
+    INVENTORY,
+    RECOVERY_SECONDS,
+    STATE,
+    bulkhead,
+    container,
+    create_machines,
+    destroy,
+    findings,
+    healthy_status,
+    on,
+    run,
+    take_backup,
+    use_editable_inventory,
+)
+from tests.load import Load
+from tests.pebble import shell
+from tests.scenario import wait_until
+from tests.sequence.site import Site
+from tests.webhook import Webhook
+
+HOSTS = tuple(RECORDS)
+DNS_SECONDS, LEAVE_SECONDS, FAILOVER_SECONDS = 30, 10, 60
+SOURCE = STATE / "journal"
+MIGRATION = """from django.db import migrations
+
+
+class Migration(migrations.Migration):
+    dependencies = [("journal", "{last}")]
+    operations = [migrations.RunSQL("CREATE TABLE edition_{edition} ()")]
+"""
+# Clients, the operator and the DNS server still reach the host.
+PARTITION = """nft 'add table ip partition
+add chain ip partition in { type filter hook input priority -10; }
+add chain ip partition out { type filter hook output priority -10; }
+add rule ip partition in iif != lo ip saddr 198.18.58.11-198.18.58.13 drop
+add rule ip partition out oif != lo ip daddr 198.18.58.11-198.18.58.13 drop'"""
+FAULTS = {
+    "killed": (["kill"], ["start"]),
+    "frozen": (["pause"], ["unpause"]),
+    "partitioned": (["exec", "sh", "-c", PARTITION], ["exec", "nft", "delete table ip partition"]),
+}
+
+
+@contextmanager
+def down(*hosts: str, fault: str = "killed") -> Iterator[None]:
+    def podman(action: str, *arguments: str) -> None:
+        run("podman", action, *map(container, hosts), *arguments)
+
+    podman(*FAULTS[fault][0])
+    try:
+        yield
+    finally:
+        podman(*FAULTS[fault][1])
+
+
+@pytest.fixture(autouse=True)
+def healthy_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    use_editable_inventory(monkeypatch)
+    wait_until_healed()
+
+
+@pytest.fixture
+def load() -> Iterator[Load]:
+    with Load(DnsSite(inventory.load())).running() as running:
+        running.wait_until_steady()
+        yield running
+
+
+def wait_until_healed() -> None:
+    wait_until(zone_lacks, RECOVERY_SECONDS, "all hosts are in DNS", poll_seconds=1)
+    healthy_status()
+
+
+def wait_for_writes(host: str) -> None:
+    site, address = Site(inventory.load()), RECORDS[host][0]
+    wait_until(lambda: site.request("POST", "/rows/0", address), RECOVERY_SECONDS, "a write", poll_seconds=1)
+
+
+def release_of(host: str) -> str:
+    return shell(container(host), "basename $(readlink /srv/journal/current)").strip()
+
+
+def deploy_with_migration(*options: str) -> str:
+    edition = int((SOURCE / "edition").read_text()) + 1
+    (SOURCE / "edition").write_text(f"{edition}\n")
+    last = max(SOURCE.glob("journal/migrations/0*.py"))
+    last.with_stem(f"{edition + 1:04}_edition").write_text(MIGRATION.format(last=last.stem, edition=edition))
+    return bulkhead("deploy", "--yes", *options)
+
+
+def log_times(host: str, pattern: str, since: float) -> list[float]:
+    """Seconds from `since` to each matching message of the host's journal."""
+    journal = f"journalctl --quiet --output=short-unix --since=@{since:.0f} --grep='{pattern}' || true"
+    return [float(line.split()[0]) - since for line in shell(container(host), journal).splitlines()]
+
+
+@pytest.mark.parametrize(
+    ("host", "fault"), [("host3", "killed"), ("host1", "frozen"), ("host2", "partitioned")]
+)
+def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str) -> None:
+    survivor, old, webhook = min(set(HOSTS) - {host}), release_of(host), Webhook()
+    role = "primary" if healthy_status()["database"]["leader"] == host else "standby"
+    with load.counted(f"{host} ({role}) is {fault}, misses a deploy and returns"):
+        with down(host, fault=fault):
+            failed_at = time.time()
+            with sampled_clients(survivor) as samples:
+                dns_seconds = wait_until(lambda: zone_lacks(host), RECOVERY_SECONDS, "it has left DNS")
+                alert = webhook.wait_for("host_unreachable", RECOVERY_SECONDS, host=host)
+            print(f"\n{host} ({role}) {fault}: out of DNS after {dns_seconds:.0f} s (TTL {TTL} s)")
+            print(f"  notification after {alert.time - failed_at:.0f} s")
+            last_failure = {}
+            for kind, requests in samples.items():
+                failures = [sent for sent, _, has_failed in requests if has_failed]
+                last_failure[kind] = max(failures, default=0)
+                wait = max(seconds for _, seconds, has_failed in requests if not has_failed)
+                print(
+                    f"  {kind}: {len(failures)} failed, until {last_failure[kind]:.0f} s; waited {wait:.0f} s"
+                )
+            with load.counted(f"deploy --skip {host}") as counts:
+                assert f"Left out {host}" in deploy_with_migration("--skip", host)
+            assert zone_lacks(host)
+            returned_at = time.time()
+        live = release_of(survivor)
+        wait_until(lambda: release_of(host) == live, RECOVERY_SECONDS, "it has caught up", poll_seconds=2)
+        print(f"  caught up {time.time() - returned_at:.0f} s after its return")
+        wait_until_healed()
+        print(f"  healthy and in DNS after {time.time() - returned_at:.0f} s")
+    assert live != old
+    if fault == "killed":
+        assert log_times(host, f"^Starting journal-.*@{old}.service", returned_at) == []
+        switched = float(on(host, "stat --format=%Y /srv/journal/current")) - returned_at
+        assert min(log_times(host, "^Starting journal-timer-tick.service", returned_at)) > switched
+    else:
+        stops = log_times(host, f"^Stopping journal-.*@{old}.service", returned_at)
+        print(f"  left service {max(stops):.0f} s after its return")
+        assert len(stops) == 2
+        assert max(stops) < LEAVE_SECONDS
+    assert webhook.requests("/pagerduty")[0]["message"]["routing_key"] == "integration-key"
+    assert not counts.failed
+    assert dns_seconds < DNS_SECONDS
+    assert max(last_failure.values()) < FAILOVER_SECONDS
+
+
+def test_missed_rollback_and_a_cold_start() -> None:
+    cluster, rolled_back = inventory.load(), release_of("host1")
+    with down("host1"):
+        wait_for_writes("host2")
+        assert "Left out host1" in bulkhead("app.run", "python", "--version")
+        assert "host1" in bulkhead("logs", "--unit", "etcd", exit_code=5)
+        assert "--skip host1" in bulkhead("deploy", "--yes", exit_code=RefusedError.exit_code)
+        assert "Left out host1" in bulkhead("rollback", "--yes", "--skip", "host1")
+        wait_until(lambda: zone_lacks("host1"), DNS_SECONDS, "it has left DNS")
+
+        # Without a quorum, the last host keeps serving, and leaves DNS alone.
+        run("podman", "kill", container("host2"))
+        alone_since = time.time()
+        time.sleep(DNS_SECONDS)  # nothing may happen
+        assert log_times("host3", "^Stopping journal-", alone_since) == []
+        assert outside.ask(cluster, cluster.own_addresses[2]).good
+        assert zone_lacks("host1")
+
+        run("podman", "kill", container("host3"))
+        started = time.time()
+        run("podman", "start", *map(container, HOSTS))
+    wait_for_writes("host1")
+    print(f"\ncold start: writes after {time.time() - started:.0f} s")
+    wait_until_healed()
+    assert release_of("host1") == release_of("host2") != rolled_back
+    assert log_times("host1", f"^Starting journal-.*@{rolled_back}.service", started) == []
+
+
+def test_changed_settings_keep_the_host_out_until_a_converge() -> None:
+    setting = f"ADDED_{time.time():.0f}"
+    with down("host3"):
+        wait_for_writes("host1")
+        description = INVENTORY / "group_vars/all/application.yml"
+        description.write_text(description.read_text().replace("DJANGO_", f"{setting}: red, DJANGO_"))
+        output = bulkhead("deploy", "--yes", "--bake", "0", "--max-failed", "1", exit_code=4)
+        assert "Left out the builder host3" in output
+        bulkhead("deploy", "--yes", "--resume", "--skip", "host3")
+    wait_until(
+        lambda: findings() == {("deploy_missed", "host3")}, RECOVERY_SECONDS, "one finding", poll_seconds=5
+    )
+    assert setting in bulkhead("status", exit_code=5)
+    assert on("host3", "systemctl list-units --no-legend --state=running 'journal-*@*.service'") == ""
+    bulkhead("converge")
+    assert release_of("host3") == release_of("host1")
+    assert on("host3", f"/usr/local/lib/bulkhead/release run printenv {setting}") == "red"
+    wait_until_healed()
+
+
+def test_backup_and_restore_without_a_repository_host() -> None:
+    site, address = Site(inventory.load()), RECORDS["host2"][0]
+    kept, undone = int(time.time()), int(time.time()) + 1
+    take_backup()
+    assert site.request("POST", f"/rows/{kept}", address)
+    target = int(time.time()) + 2
+    wait_until(lambda: time.time() > target + 1, 10, "the target time has passed")
+    assert site.request("POST", f"/rows/{undone}", address)
+    has_undone = (
+        f"runuser -u postgres -- psql -Atc 'SELECT count(*) FROM journal_row WHERE number = {undone}' journal"
+    )
+    wait_until(lambda: on("host1", has_undone) == "1", 30, "host1 has the row")
+    with down("host1"):
+        wait_for_writes("host2")
+        assert "Left out the repository on host1" in bulkhead("db.backup", "--yes")
+        moment = time.strftime("%F %T UTC", time.gmtime(target))
+        assert "Left out host1" in bulkhead("db.restore", "--to", moment, "--no-backup", "--yes")
+        wait_for_writes("host2")
+    wait_until_healed()
+    assert {kept, undone}.intersection(site.request("GET", "/rows", address)) == {kept}
+    assert on("host1", has_undone) == "0"
+
+
+def test_reboot_fails_no_client_that_respects_the_ttl(load: Load) -> None:
+    with load.counted("patch host2 --reboot") as counts:
+        bulkhead("patch", "host2", "--reboot", "--yes")
+    assert zone_lacks()
+    assert not counts.failed
+
+
+def test_host_that_missed_a_deploy_is_replaced() -> None:
+    destroy("host3")
+    wait_for_writes("host1")
+    deploy_with_migration("--skip", "host3", "--bake", "0")
+    create_machines()
+    bulkhead("host.replace", "host3", "--yes")
+    wait_until_healed()
+    assert release_of("host3") == release_of("host1")
