@@ -25,7 +25,7 @@ POLL_SECONDS = 3
 CLEAR_SECONDS = 420
 FAILING_REQUESTS = 25  # through each public address
 # Series of hosts that serve their own addresses, with ACME. The scenario `three_hosts` has them.
-WITHOUT_VIPS = re.compile("bulkhead_(acme_|host_endpoint_up|load_balancer_drained)")
+WITHOUT_VIPS = re.compile("bulkhead_(acme_|host_endpoint_up|dead_host_in_dns|load_balancer_drained)")
 
 inventory = cache(load)
 

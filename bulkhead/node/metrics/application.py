@@ -41,10 +41,9 @@ def release(settings: Settings) -> Iterator[Sample]:
     yield gauge("release_info", 1, release=report["current"] or "")
     if settings["is_worker"]:
         yield gauge("worker_drained", report["drained"] is not None)
-    if report.get("behind"):
-        yield gauge("deploy_missed", 1)
-        return
-    if not report["current"]:
+    is_behind = bool(report.get("behind"))
+    yield gauge("deploy_missed", is_behind)
+    if is_behind or not report["current"]:
         return
     wanted = this_host.wanted
     for service in this_host.services:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import socket
 import subprocess
 import tempfile
 import time
@@ -22,6 +23,7 @@ NAMES = SETTINGS.with_name("repositories")  # one on each line, in the order of 
 ANSWER_SECONDS = 100
 # A shorter timeout if there is another repository to use instead.
 IMPATIENT = "--io-timeout=10"
+CONNECT_SECONDS = 4
 # Status codes of `info`: ok, no stanza, no backup, an empty stanza.
 READABLE = (0, 1, 2, 3)
 LOCKED = "unable to acquire lock"
@@ -97,12 +99,28 @@ class Repository:
 
     def info(self) -> dict[str, Any]:
         """The stanza's entry of `pgbackrest info --output=json`."""
+        if self.has_peers:
+            self._require_reachable()
         stanza: dict[str, Any] = next(iter(json.loads(self.run("info", "--output=json"))), {})
         status: dict[str, Any] = stanza["repo"][0]["status"] if stanza else {"code": 1}
         if status["code"] not in READABLE:
             # Later lines repeat the error for each retry.
             raise BackupError(" ".join(re.split(r"\n\s*\[\w+\] on ", status["message"])[0].split()))
         return {"db": [], "backup": [], **stanza}
+
+    def _require_reachable(self) -> None:
+        """pgBackRest retries a dead host for half a minute, each time that a restore reads the catalog."""
+        text = SETTINGS.read_text() if SETTINGS.exists() else ""
+        options = dict(re.findall(rf"^repo{self.number}-(host|host-port)=(\S+)$", text, re.MULTILINE))
+        try:
+            if options:
+                socket.create_connection(
+                    (options["host"], int(options["host-port"])), CONNECT_SECONDS
+                ).close()
+        except ConnectionRefusedError:
+            pass  # its server may be restarting
+        except OSError as error:
+            raise BackupError(f"unable to connect to {options['host']}: {error}") from None
 
     def databases(self) -> list[Database]:
         """Oldest first. Only the last one can send WAL and backups."""

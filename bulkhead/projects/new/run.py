@@ -22,6 +22,7 @@ from bulkhead.operations.skeleton import playbooks
 from bulkhead.projects import files as project
 from bulkhead.projects.inspection import run as inspection
 from bulkhead.projects.inspection.files import UPLOADS
+from bulkhead.projects.layout import monitors_for
 from bulkhead.projects.new import host_keys, network, options, survey
 from bulkhead.projects.new.environment import DIRECTORY, NAME, RECEIVER, Environment, NewHost
 
@@ -121,7 +122,8 @@ def _members(
         host_keys.confirm(hosts, connections, yes=yes)
         facts = survey.survey(hosts, connections, application)
         choices = network.candidates(facts, required_network)
-        ports = network.internal_ports(application, has_monitors=True)
+        memory = {name: {"node_memory_megabytes": own.memory_megabytes} for name, own in facts.items()}
+        ports = network.internal_ports(application, has_monitors=bool(monitors_for(memory, application)))
         addresses = network.first_connected(choices, hosts, connections, ports)
     members = [_member(host, facts[host.name], addresses.by_host[host.name]) for host in hosts]
     return members, addresses.network

@@ -1,5 +1,6 @@
 """The promises of docs/dead-host.md and docs/dns.md. The tests share one cluster."""
 
+import re
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -216,7 +217,10 @@ def test_backup_and_restore_without_a_repository_host() -> None:
     wait_until(lambda: on("host1", has_undone) == "1", 30, "host1 has the row")
     with down("host1"):
         wait_for_writes("host2")
-        assert "Left out the repository on host1" in bulkhead("db.backup", "--yes")
+        requested = time.strftime("%Y%m%d-%H%M%S", time.gmtime())
+        output = bulkhead("db.backup", "--yes")
+        assert "Left out the repository on host1" in output
+        assert max(re.findall(r"\d{8}-\d{6}", output)) >= requested
         moment = time.strftime("%F %T UTC", time.gmtime(target))
         assert "Left out host1" in bulkhead("db.restore", "--to", moment, "--no-backup", "--yes")
         wait_for_writes("host2")

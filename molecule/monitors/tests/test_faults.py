@@ -53,6 +53,7 @@ ABSENT = re.compile(
     r"""bulkhead_(
         unit_failed | operation_(running|step|interrupted|end) | release_info\{release=""  # at times
         | cloud_address | load_balancer_certificate_days\{ | timer_ | \w+\{kind="beat"  # not in this lab
+        | dns_failover_  # the scenario dead_host has it
     )""",
     re.VERBOSE,
 )

@@ -55,8 +55,8 @@ def test_firewall_with_only_the_public_ports(ssh: Path) -> None:
         for server in SERVERS:
             stack.enter_context(filtered(server, "tcp dport != { 22, 80, 443 } drop"))
         ports = ports_in(refusal(ssh))
-    assert ports >= {"2379", "2380", "5432", "8001", "8008", "8432", "9999"}
-    assert not ports & {"22", "2049", "9100"}
+    assert ports >= {"2379", "2380", "5432", "8001", "8008", "8432", "9100", "9999"}
+    assert not ports & {"22", "2049"}
 
 
 def test_single_ports_that_are_dropped_or_rejected(ssh: Path) -> None:

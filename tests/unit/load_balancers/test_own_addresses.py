@@ -103,7 +103,9 @@ def test_dead_host_is_critical_until_it_has_left_dns(published, exit_code):
     cluster = without_vips(public_names=["shop.example"])
     seen = facts(lb1=replace(facts().nodes["lb1"], dns_failover={"published": published}))
     in_dns = dns.still_published(cluster, seen.nodes, ["lb2"])
-    assert view(cluster, replace(seen, answers={"lb1": GOOD, "lb2": DEAD}, in_dns=in_dns)).exit_code == exit_code
+    assert (
+        view(cluster, replace(seen, answers={"lb1": GOOD, "lb2": DEAD}, in_dns=in_dns)).exit_code == exit_code
+    )
 
 
 def test_status_reports_a_drain():

@@ -18,6 +18,7 @@ from bulkhead.status.units import byte_count, duration
 from bulkhead.terminal.screen import clock
 
 START = "systemctl start --no-block postgres-backup@{kind}.service"
+JOBS = "systemctl list-jobs --no-legend postgres-backup@full.service postgres-backup@incr.service"
 START_SECONDS = 30.0
 POLL_SECONDS = 5.0
 PROGRESS_SECONDS = 30
@@ -34,16 +35,17 @@ def operate(operation: Operation, connections: Connections, *, is_full: bool = F
         members = RealMembers(operation.inventory, connections, actions)
         before = begin(operation, members, "full" if is_full else "incr")
     if before is not None:
-        follow(operation, members, before, partial(_is_down, operation.inventory, connections))
+        follow(operation, members, before, partial(_pending_backups, operation.inventory, connections))
 
 
-def _is_down(inventory: Inventory, connections: Connections, repository: str) -> bool:
-    try:
-        if repository in inventory.everyone:  # not a bucket
-            connections.run(inventory.host(repository), "true", sudo=False)
+def _pending_backups(inventory: Inventory, connections: Connections, host: str) -> str | None:
+    """systemd's jobs for the backups that were requested on a host. None if it is unreachable."""
+    try:  # a repository may be a bucket
+        return (
+            connections.run(inventory.host(host), JOBS).stdout.strip() if host in inventory.everyone else ""
+        )
     except UnreachableError:
-        return True
-    return False
+        return None
 
 
 def begin(operation: Operation, members: Members, kind: str) -> Labels | None:
@@ -68,7 +70,10 @@ def begin(operation: Operation, members: Members, kind: str) -> Labels | None:
 
 
 def follow(
-    operation: Operation, members: Members, before: Labels, is_down: Callable[[str], bool] = lambda _: False
+    operation: Operation,
+    members: Members,
+    before: Labels,
+    pending: Callable[[str], str | None] = lambda _: "",
 ) -> None:
     """Waits for the backup to finish."""
     started = reported = time.monotonic()
@@ -80,6 +85,8 @@ def follow(
         if time.monotonic() - reported >= PROGRESS_SECONDS:
             reported = time.monotonic()
             operation.say(f"{clock(reported - started)}  backup in progress")
+        # A new label is not enough: after a failover, the primary has yet to read the old ones.
+        is_idle = bool(first_primary) and pending(first_primary) == ""
         primary, repositories = retry_until(
             lambda: _primary_and_repositories(members), seconds=NO_PRIMARY_SECONDS, poll_seconds=POLL_SECONDS
         )
@@ -90,10 +97,14 @@ def follow(
                 hint="Take another one: bulkhead db.backup",
             )
         labels = _labels(repositories)
-        return bool(repositories) and all(
-            repository.error
-            or (not repository.running and labels[repository.name] != before.get(repository.name))
-            for repository in repositories
+        return (
+            is_idle
+            and bool(repositories)
+            and all(
+                repository.error
+                or (not repository.running and labels[repository.name] != before.get(repository.name))
+                for repository in repositories
+            )
         )
 
     try:
@@ -106,7 +117,7 @@ def follow(
         raise FailedError(f"{error.message} The backup's result is unknown.", hint=error.hint) from None
     succeeded = [repository for repository in repositories if not repository.error]
     for failed in (repository for repository in repositories if repository.error):
-        if not (succeeded and is_down(failed.name)):
+        if not (succeeded and pending(failed.name) is None):
             raise FailedError(f"The backup to {failed.name} failed: {failed.error}.", hint=STATUS)
         operation.say(f"Left out the repository on {failed.name}, which is unreachable.")
     for repository in succeeded:

@@ -207,7 +207,9 @@ def lines(
     shown = [f"{heading} {target.id}" + (f" ({target.description})" if target.description else "")]
     by_release: dict[str, list[str]] = {}
     for node in plan.nodes.values():
-        by_release.setdefault(node.current or ("a stale release" if node.missed else "no release"), []).append(node.host)
+        by_release.setdefault(
+            node.current or ("a stale release" if node.missed else "no release"), []
+        ).append(node.host)
     shown += [f"  current: {release} on {listed(hosts)}" for release, hosts in by_release.items()]
     if changed := sorted({name for node in plan.nodes.values() for name in node.changed_settings}):
         shown.append(f"  changed settings: {', '.join(changed)}")
