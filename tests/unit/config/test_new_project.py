@@ -302,6 +302,7 @@ def test_project_for_three_hosts_passes_check(monkeypatch: pytest.MonkeyPatch) -
     create(monkeypatch, 3, uploads="https://s3.example.org/shop")
     loaded = inventory.load()
     assert set(loaded.groups) - {"all", "ungrouped"} == {
+        "monitors",
         "load_balancers",
         "app_servers",
         "databases",

@@ -263,6 +263,7 @@ def worker_metrics(monkeypatch: pytest.MonkeyPatch, drained: dict[str, str] | No
 
 def test_drained_worker_has_no_service_down(monkeypatch: pytest.MonkeyPatch) -> None:
     assert worker_metrics(monkeypatch, {"by": "me"}) == {
+        "deploy_missed": 0,
         "release_info b": 1,
         "worker_drained": 1,
         "lease_held beat beat": 0,
