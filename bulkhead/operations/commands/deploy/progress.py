@@ -168,10 +168,10 @@ class Progress:
             f"NOT SERVING {host}: find the cause with `bulkhead status`, then run: {self.next_command}"
             for host in sorted(self.not_serving.difference(drained, self._catching_up))
         ]
-        lines += [
-            f"Left out {host}. When it reaches the others, it catches up before it serves again."
-            for host in self._catching_up
-        ]
+        outlook = "When it reaches the others, it catches up before it serves again."
+        if not self.going_back and any(node.changed_settings for node in self.plan.nodes.values()):
+            outlook = "It lacks the new settings. When it is back, run: bulkhead converge"
+        lines += [f"Left out {host}. {outlook}" for host in self._catching_up]
         lines += [
             f"{lb} missed the undrain of {host}, and may still have it drained. Once {lb} is reachable, run: "
             f"bulkhead undrain {host}"
