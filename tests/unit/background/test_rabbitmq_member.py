@@ -58,7 +58,11 @@ class Host:
             }  # fmt: skip
             return subprocess.CompletedProcess(command, code, json.dumps(known), "")
         if words.startswith("ss "):
-            return subprocess.CompletedProcess(command, 0, "LISTEN 0 128 *:5671 *:*\n" * self.open, "")
+            haproxy = "LISTEN 0 460 127.0.0.1:5671 0.0.0.0:* ino:1\n"
+            broker = "LISTEN 0 128 192.0.2.1:5671 0.0.0.0:* uid:104 ino:2\n"
+            return subprocess.CompletedProcess(command, 0, haproxy + broker * self.open, "")
+        if words == "id --user rabbitmq":
+            return subprocess.CompletedProcess(command, 0, "104\n", "")
         if words.startswith("systemctl is-active"):
             return subprocess.CompletedProcess(command, 0, f"{self.active}\n", "")
         if words in (TRANSFER, DRAIN, REVIVE, RESTART, START, SUSPEND, CLOSE, RESUME, ENABLE):
