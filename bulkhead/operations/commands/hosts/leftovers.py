@@ -40,6 +40,8 @@ def lines(survey: Survey, names: Sequence[str]) -> list[str]:
     )
     if was_balancer and survey.inventory.variables.get("acme_enabled"):
         keys["acme_account_key"] = None
+    if was_balancer and survey.inventory.dns_failover_hosts:
+        keys["dns_failover_secrets"] = None
     report = ["These credentials remain valid. If you cannot erase the old disks, replace them:"]
     expiry = max(entry.get("expires") or latest for entry in entries.values())
     report.append(
