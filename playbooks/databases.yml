@@ -33,7 +33,7 @@
       ansible.builtin.import_role:
         name: volume_backups
         tasks_from: repository
-      when: volumes | default([], true) | length > 0
+      when: volume_backup_sources | length > 0
   post_tasks:
     - name: Finish the play
       bulkhead_checkpoint: {end_of_play: true}

@@ -62,6 +62,12 @@
             name: valkey
             tasks_from: old_logins.yml
           when: inventory_hostname in groups[caches_group] | default([]) and __may_revoke
+
+        - name: Revoke the old keys to the uploads
+          ansible.builtin.include_role:
+            name: garage
+            tasks_from: old_logins.yml
+          when: inventory_hostname in uploads_hosts[:1] and __may_revoke
   post_tasks:
     - name: Finish the play
       bulkhead_checkpoint: {end_of_play: true}

@@ -31,6 +31,10 @@
 - name: Caches
   ansible.builtin.import_playbook: caches.yml
 
+# Before the application, whose key they must accept. Optional.
+- name: Object stores
+  ansible.builtin.import_playbook: object_stores.yml
+
 # Before the hosts that mount their volumes. Optional.
 - name: Filers
   ansible.builtin.import_playbook: filers.yml

@@ -1,7 +1,7 @@
 ---
 # Run after the databases, whose playbook sets up the backup repositories, and after the hosts that have the volumes.
 - name: Volume backups
-  hosts: filers:workers:app_servers
+  hosts: filers:workers:app_servers:object_stores
   vars: {independent_hosts: true}
   gather_facts: false
   tasks:

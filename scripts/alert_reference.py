@@ -33,6 +33,7 @@ TITLES = {
     "brokers": "Brokers",
     "workers": "Workers",
     "caches": "Caches",
+    "object_stores": "Object store",
     "volumes": "Volumes",
     "hosts": "Hosts",
     "monitoring": "Operations and monitoring",

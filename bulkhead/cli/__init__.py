@@ -21,6 +21,7 @@ from bulkhead.cli import (
     logs,
     project,
     restores,
+    uploads,
     volume_backups,
 )
 from bulkhead.cli import operations as on
@@ -67,6 +68,7 @@ namespace = Collection(
     brokers=Collection("brokers", restart=on.restart_brokers),
     workers=Collection("workers", restart=on.restart_workers),
     volumes=volumes,
+    uploads=uploads.collection,
     repos=Collection("repos", on.move),
 )
 
@@ -103,7 +105,8 @@ COMMANDS = {
         "db.copy",
     ),
     "Disaster recovery": ("recover", "db.promote"),
-    "Repositories": (
+    "Uploads and repositories": (
+        "uploads.import",
         "repos.move",
         "volumes.evacuate",
         "volumes.confirm",

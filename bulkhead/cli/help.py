@@ -109,6 +109,7 @@ EXAMPLES = {
     "silence": "db2 --for 2h --reason 'replacing a disk'",
     "status": "--json",
     "undrain": "app1",
+    "uploads.import": "../media",
     "volumes": "--json",
     "volumes.backup": "volume1",
     "volumes.confirm": "volume1",

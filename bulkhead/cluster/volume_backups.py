@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bulkhead.config import volume_backups
+from bulkhead.config import uploads, volume_backups
 from bulkhead.config.inventory import Inventory
 
 
@@ -97,4 +97,15 @@ def hosts(inventory: Inventory) -> dict[str, str]:
     described = [
         volume for volume in volumes if isinstance(volume, Mapping) and {"id", "state"} <= volume.keys()
     ]
+    if id := stored_volume(inventory):
+        described.append(
+            uploads.mirror_volume(id, [host.name for host in inventory.hosts(uploads.GROUP)], {})
+        )
     return volume_backups.hosts_of(described, [host.name for host in clients])
+
+
+def stored_volume(inventory: Inventory) -> str:
+    """The id under which the object store is backed up. Empty unless it has the application's uploads."""
+    variables, names = inventory.variables, [host.name for host in inventory.hosts(uploads.GROUP)]
+    media = inventory.application.get("media")
+    return uploads.stored_volume(media, variables.get("volumes"), variables.get("uploads_s3"), names)

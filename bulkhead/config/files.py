@@ -66,7 +66,11 @@ class Media(Model):
         "Default: they are private.",
         examples=["/media/"],
     )
-    volume: Name | None = Field(None, description="Id of the volume that has the files. Or set `path`.")
+    volume: Name | None = Field(
+        None,
+        description="Id of the volume that has the files. An environment without it uses its object store. "
+        "Or set `path`.",
+    )
     path: SharedPath | None = Field(
         None, description="Directory that you mount on every application server and worker. Or set `volume`."
     )
@@ -88,6 +92,14 @@ class Media(Model):
     )
     internal_path: SharedPath | None = Field(
         None, description="Directory of the files behind `internal_url`. Default: MEDIA_ROOT."
+    )
+    needs_directory: bool = Field(
+        False,
+        description="`true`: the code bypasses Django's storage API, so it cannot use the object store.",
+    )
+    optional: bool = Field(
+        False,
+        description="`true`: the application can run without uploads. MEDIA_ROOT is then unset.",
     )
 
     @model_validator(mode="after")

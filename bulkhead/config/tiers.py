@@ -105,7 +105,7 @@ _APPLICATION_MEMORY = Memory(minimum=0, weight=6)  # its description sets the mi
 _BACKUP_DATA = {"/var/lib/pgbackrest": "postgres"}
 _BACKUP_PORTS = (
     Port(8432, ("databases",), "database backups", variable="pgbackrest_port"),
-    Port(8433, ("filers", *_CLIENTS), "volume backups", variable="volume_backups_port"),
+    Port(8433, ("filers", "object_stores", *_CLIENTS), "volume backups", variable="volume_backups_port"),
 )
 ARCHIVE_PORT = Port(8434, _CLIENTS, "release archives, during a deploy")
 _CATCH_UP_PORT = Port(8435, _CLIENTS, "catch-up after a missed deploy", variable="release_catch_up_port")
@@ -135,6 +135,7 @@ _RECORDS = (
             Port(6432, _CLIENTS, "PgBouncer, primary and standbys", last=6433, variable=POSTGRES_ROLES),
             Port(5671, _CLIENTS, "RabbitMQ", variable="haproxy_rabbitmq_port"),
             Port(6379, _CLIENTS, "Valkey", variable="haproxy_valkey_port"),
+            Port(3900, _CLIENTS, "uploads"),
         ),
         secrets=(
             Secret("haproxy_stats_password", "password", "HAProxy's statistics page and metrics"),
@@ -328,6 +329,27 @@ _RECORDS = (
         disks={"/var/lib/prometheus": "metrics"},
         ports=(Port(9094, ("monitors",), "Alertmanager's cluster"),),
         metrics=(PROMETHEUS, ALERTMANAGER),
+    ),
+    Tier(
+        group="object_stores",
+        title="object store",
+        playbook="object_stores",
+        step=45,
+        memory=Memory(minimum=192, weight=0),
+        needs_ipv4=True,
+        units=("garage-proxy.service", "garage-watch.service", "garage.service"),
+        facts=("object_store",),
+        login="uploads_login",
+        login_target="the object store",
+        disks={"/var/lib/garage": "uploads"},
+        ports=(
+            Port(3901, ("object_stores",), "Garage's members"),
+            Port(3902, ("load_balancers",), "uploads"),
+        ),
+        secrets=(
+            Secret("garage_cluster_password", "password", "connections between members", "object_stores"),
+            Secret("garage_application_password", "password", "the key to the uploads", "object_stores"),
+        ),
     ),
 )
 

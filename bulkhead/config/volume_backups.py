@@ -51,6 +51,7 @@ def backed_up_on(
             "id": volume["id"],
             "path": volume.get("export") or path_of(volume["id"]),
             **({"local": True} if volume.get("local") else {}),
+            **({"key": volume["key"]} if "key" in volume else {}),
             "password": derived(key, volume["id"], "backups"),
             "stores": [_store(store, volume["id"], key) for store in stores],
         }

@@ -47,7 +47,8 @@ def _uploads(cluster: Cluster) -> Iterator[Problem]:
         return
     mounted = [volume.id for volume in cluster.volumes.values() if volume.state != "retired"]
     # Without a volume, code that bypasses the bucket fails, instead of writing to a single host.
-    needs_volume = not cluster.variable("uploads_s3") or media.internal_path
+    has_bucket = cluster.variable("uploads_s3") or cluster.group("object_stores")
+    needs_volume = not (has_bucket or media.optional) or media.internal_path
     if media.volume is not None and media.volume not in mounted and needs_volume:
         yield Problem(
             cluster.at("media", "volume"),
@@ -74,7 +75,7 @@ def _local(cluster: Cluster) -> Iterator[Problem]:
                 cluster.within("volumes", index),
                 f"the volume {volume.id} is on one host's disk, but {listed(hosts)} run the application",
                 volume.id,
-                "First move its files to a bucket or a shared mount (docs/files.md).",
+                "First move its files to the object store (docs/uploads.md), a bucket or a shared mount.",
             )
 
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import os
+import platform
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 from typing import Any
 
-from bulkhead.config import inventory_files, places, secrets_file
+from bulkhead.config import inventory_files, places, secrets_file, uploads
 from bulkhead.config.places import (
     FILES,
     INSTALLED,
@@ -84,7 +85,7 @@ def choose_hosts(state: Path, count: int | None, *, volumes: bool = False) -> No
     if count and is_light:
         light_lab.require_memory(count, len(existing))
     hosts_file = directory / "hosts.yml"
-    has_monitors = not (existing and hosts_file.is_file()) or "monitors:" in hosts_file.read_text()
+    previous = hosts_file.read_text() if existing and hosts_file.is_file() else None
     if directory.is_dir():
         shutil.rmtree(directory)
     (state / LIGHT_SETTINGS).unlink(missing_ok=True)
@@ -95,12 +96,28 @@ def choose_hosts(state: Path, count: int | None, *, volumes: bool = False) -> No
         (state / LIGHT_SETTINGS).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(light_lab.SETTINGS / "settings.yml", state / LIGHT_SETTINGS)
     elif count:
-        hosts = {name: _host(number) for number, name in enumerate(layout.host_names(count), start=1)}
-        application = inventory_files.variable(lab_sources(state), "application")
-        described = application if isinstance(application, dict) else {}  # preflight reports any other value
-        monitors = layout.monitors_for(hosts, described) if count > 1 and has_monitors else []
-        (directory / "hosts.yml").write_text(layout.hosts_file(hosts, described, monitors))
-        (directory / "group_vars/all/firewall.yml").write_text("---\nfirewall_enabled: true\n")
+        _write_shared_hosts(state, count, previous)
+
+
+def _write_shared_hosts(state: Path, count: int, previous: str | None) -> None:
+    """`previous`: the hosts.yml of an existing lab, which gets neither monitors nor an object store later."""
+    directory, sources = state / LAB_LAYOUT, lab_sources(state)
+    hosts = {name: _host(number) for number, name in enumerate(layout.host_names(count), start=1)}
+    application = inventory_files.variable(sources, "application")
+    described = application if isinstance(application, dict) else {}  # preflight reports any other value
+    has_store = (
+        layout.can_use_object_store(described, count)
+        and not described.get("storage")  # its repositories need the volumes
+        and platform.machine() == uploads.ARCHITECTURE
+        and (previous is None or f"{uploads.GROUP}:" in previous)
+    )
+    groups = [uploads.GROUP] * has_store
+    has_monitors = count > 1 and (previous is None or "monitors:" in previous)
+    monitors = layout.monitors_for(hosts, described, *groups) if has_monitors else []
+    (directory / "hosts.yml").write_text(layout.hosts_file(hosts, described, monitors, groups))
+    (directory / "group_vars/all/firewall.yml").write_text("---\nfirewall_enabled: true\n")
+    if has_store:
+        (directory / "group_vars/all/volumes.yml").write_text("---\nvolumes: []\n")
 
 
 def _host(number: int) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-from bulkhead.config import memory, sizes
+from bulkhead.config import memory, sizes, uploads
 from bulkhead.config.defaults import completed
 
 HOST_COUNTS = (1, 3)
@@ -29,6 +29,11 @@ def groups_for(application: Mapping[str, Any]) -> list[str]:
     return ["load_balancers", "app_servers", "databases", *optional]
 
 
+def can_use_object_store(application: Mapping[str, Any], host_count: int) -> bool:
+    media = application.get("media")
+    return host_count >= uploads.COPIES and isinstance(media, Mapping) and not uploads.needs_directory(media)
+
+
 def needed_memory(application: Mapping[str, Any], *more_groups: str) -> int:
     """Megabytes of a host, with the smallest pools and queues."""
     groups = [*groups_for(application), *more_groups]
@@ -41,18 +46,24 @@ def needed_memory(application: Mapping[str, Any], *more_groups: str) -> int:
     return own + sum(tiers) + memory.SYSTEM_MEGABYTES
 
 
-def monitors_for(hosts: Mapping[str, Mapping[str, Any]], application: Mapping[str, Any]) -> list[str]:
+def monitors_for(
+    hosts: Mapping[str, Mapping[str, Any]], application: Mapping[str, Any], *more_groups: str
+) -> list[str]:
     """The last two hosts that have enough memory."""
-    needed = needed_memory(application, "monitors")
+    needed = needed_memory(application, "monitors", *more_groups)
     return [name for name, own in hosts.items() if own.get("node_memory_megabytes", 0) >= needed][-2:]
 
 
 def hosts_file(
-    hosts: Mapping[str, Mapping[str, Any]], application: Mapping[str, Any], monitors: Sequence[str] = ()
+    hosts: Mapping[str, Mapping[str, Any]],
+    application: Mapping[str, Any],
+    monitors: Sequence[str] = (),
+    more_groups: Sequence[str] = (),
 ) -> str:
     """The text of hosts.yml, from the variables of each host."""
     # Builds prefer the last host, because the first two store the backups.
-    groups = {group: list(hosts) for group in groups_for(application)} | {"builders": list(hosts)[::-1]}
+    groups = {group: list(hosts) for group in (*groups_for(application), *more_groups)}
+    groups["builders"] = list(hosts)[::-1]
     groups |= {"monitors": list(monitors)} if monitors else {}
     lines = ["---", "all:", "  hosts:"]
     lines += [f"    {name}: {inline(dict(variables))}" for name, variables in hosts.items()]

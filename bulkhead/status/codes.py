@@ -14,6 +14,7 @@ NOTICE = "notice"  # routine maintenance; the cluster is healthy
 
 # Groups of config/tiers.py, and Ansible's group of every host.
 ALL, LB, APP, DB, MQ = "all", "load_balancers", "app_servers", "databases", "brokers"
+STORE = "object_stores"
 CACHE, WORK, FILER, BACKUP, MONITOR = "caches", "workers", "filers", "backups", "monitors"
 
 
@@ -198,6 +199,15 @@ class Code(Enum):
     cache_unresponsive = WARNING, CACHE, "Valkey runs but does not respond"
     cache_replica_unsynced = WARNING, CACHE, "A replica does not have the primary's data"
     cache_misrouted = WARNING, CACHE, "A load balancer does not route to the cache's primary alone"
+
+    uploads_unavailable = CRITICAL, STORE, "No member of the object store has a quorum"
+    uploads_full = CRITICAL, STORE, "The object store refuses uploads for lack of disk space"
+    uploads_login_refused = CRITICAL, STORE, "The object store refuses the application's key"
+    object_store_unresponsive = WARNING, STORE, "Garage runs but does not respond"
+    object_store_disconnected = WARNING, STORE, "A member is not connected to the others"
+    object_store_blocks_missing = WARNING, STORE, "A member cannot get parts of some files from any other"
+    object_store_misrouted = WARNING, STORE, "A load balancer does not route to a healthy member"
+    object_store_syncing = NOTICE, STORE, "A member is copying files from the others"
 
     volume_write_failed = WARNING, FILER, "A host cannot write to a volume"
     volume_write_slow = WARNING, FILER, "A small write to a volume takes more than 200 ms"

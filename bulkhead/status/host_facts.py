@@ -14,6 +14,7 @@ from bulkhead.cluster import (
     busy,
     cloud_targets,
     disks,
+    garage,
     haproxy,
     history,
     monitor_state,
@@ -141,6 +142,7 @@ class HostFacts:
     public_drained: bool = False  # a load balancer whose health URL fails on purpose
     firewall: bool | None = None  # collected only where the inventory enables it
     dns_failover: Mapping[str, Any] = field(default_factory=dict)  # see dns_records.reconcile()
+    object_store: garage.GarageMember | None = None
 
     @property
     def outdated(self) -> bool:

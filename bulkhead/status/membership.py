@@ -1,4 +1,4 @@
-"""Compares the members of etcd, Patroni, RabbitMQ and Valkey with the inventory."""
+"""Compares the members of etcd, Patroni, RabbitMQ, Valkey and Garage with the inventory."""
 
 from __future__ import annotations
 
@@ -137,9 +137,16 @@ def _caches(judge: Judge) -> Iterator[Roster]:
         yield Roster("Valkey", [_name_at(judge, address) for address in addresses])
 
 
+def _object_stores(judge: Judge) -> Iterator[Roster]:
+    reports = [node.object_store for node in judge.nodes("object_stores") if node.object_store]
+    if members := {name for report in reports if report.has_quorum for name in report.members}:
+        yield Roster("Garage", members, True)
+
+
 # By group. The first roster decides whether a host of the inventory is a member.
 ROSTERS: Mapping[str, Callable[[Judge], Iterator[Roster]]] = {
     "databases": _databases,
     "brokers": _brokers,
     "caches": _caches,
+    "object_stores": _object_stores,
 }

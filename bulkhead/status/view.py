@@ -22,7 +22,7 @@ from bulkhead.status import (
 )
 from bulkhead.status.host_facts import Facts, Updates
 from bulkhead.status.judge import Finding, Judge
-from bulkhead.status.tiers import caches
+from bulkhead.status.tiers import caches, object_stores
 from bulkhead.status.tiers.app_servers.traffic import PoolTraffic
 from bulkhead.status.tiers.brokers import members as brokers
 from bulkhead.status.tiers.brokers import queues
@@ -83,6 +83,7 @@ class View:
     targets: tuple[Target, ...] = ()
     traffic: tuple[PoolTraffic, ...] = ()
     public_certificates: tuple[acme.PublicCertificate, ...] = ()
+    object_stores: tuple[object_stores.ObjectStore, ...] = ()
 
     @property
     def exit_code(self) -> int:

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from bulkhead.config import uploads
 from bulkhead.config.backups import UploadsBucket
 from bulkhead.config.filers import mounted_otherwise, mounts_of, path_of, threads_for, volumes_on
 from bulkhead.config.schema import plain
@@ -72,6 +73,10 @@ def volume_logins(volumes: Any, key: Any) -> str:
 class FilterModule:
     def filters(self) -> dict[str, Any]:
         return {
+            "stored_volume": uploads.stored_volume,
+            "mirror_volume": uploads.mirror_volume,
+            "object_store_key": uploads.access_key,
+            "object_store_settings": uploads.application_settings,
             "filer_volumes": filer_volumes,
             "local_volume_paths": local_volume_paths,
             "storage_options": storage_options,

@@ -64,6 +64,7 @@ def test_every_role_has_a_scenario(role: Path) -> None:
     # gunicorn and celery test the release program through its switches. The scenario backups tests
     # pgBackRest and fencing, and the scenario monitors tests monitor and exporters.
     covered.add("dns_failover")  # in the scenario dead_host
+    covered.add("garage")  # in the scenario uploads
     assert role.name in covered | {"builder", "release", "pgbackrest", "fencing", "monitor", "exporters"}
 
 

@@ -29,6 +29,10 @@ def servers(proxy: str, count: object, **labels: str) -> Series:
     return s("haproxy_backend_active_servers", count, proxy=proxy, **labels)
 
 
+def store(name: str, value: object, host: str = "db1", **labels: str) -> Series:
+    return s(f"bulkhead_object_store_{name}", value, host=host, **labels)
+
+
 def unit(name: str, value: object, host: str) -> Series:
     return s("bulkhead_unit_active", value, unit=f"{name}.service", host=host)
 
@@ -181,7 +185,7 @@ CASES = {
         f"{service} login": fires(
             f"{service.title()}LoginRefused", s("bulkhead_login_refused", 1, service=service, host="app1")
         )
-        for service in ("database", "broker", "cache")
+        for service in ("database", "broker", "cache", "uploads")
     },
     # Databases
     "no primary": fires("PostgresNoPrimary", NO_PRIMARY, servers("postgres_primary", 0)),
@@ -318,6 +322,22 @@ CASES = {
     "no cache": fires("CacheNoPrimary", servers("valkey", 0), s("bulkhead_cache_primary", 0)),
     "two caches": fires("CacheSplitBrain", s("bulkhead_cache_primary", 1, host="db2")),
     "cache misrouted": fires("CacheMisrouted", servers("valkey", 0, host="lb2")),
+    "no object store": fires("UploadsUnavailable", servers("uploads", 0, host="lb1")),
+    "full object store": fires("UploadsFull", store("full", 1)),
+    "frozen object store": fires(
+        "ObjectStoreUnresponsive", s("bulkhead_collector_up", 0, collector="object_store", host="db2")
+    ),
+    "partitioned object store": fires(
+        "ObjectStoreDisconnected", store("connected", 0, member="db2"), store("quorum", 0, "db2")
+    ),
+    "stopped member of the object store": quiet(store("connected", 0, member="db2"), store("quorum", 1)),
+    "lost blocks": fires("ObjectStoreBlocksMissing", store("missing_blocks", 3)),
+    "object store misrouted": fires(
+        "ObjectStoreMisrouted",
+        servers("uploads", 1, host="lb1"),
+        store("quorum", 1),
+        store("quorum", 1, "db2"),
+    ),
     "frozen cache": fires("CacheUnresponsive", s("bulkhead_collector_up", 0, collector="cache", host="db2")),
     "empty replica": fires("CacheReplicaUnsynced", s("bulkhead_cache_in_sync", 0, host="db2")),
     # Volumes

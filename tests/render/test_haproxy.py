@@ -107,6 +107,15 @@ CASES = {
     "no-databases": inputs({"web": POOL}, nodes("app", 1), haproxy_postgres_servers=[]),
     "no-brokers": inputs({"web": POOL}, nodes("app", 1), haproxy_rabbitmq_servers=[]),
     "cache": inputs({"web": POOL}, nodes("app", 1), haproxy_valkey_servers=nodes("cache", 2, "198.18.6.")),
+    **{
+        f"{name}-uploads": inputs(
+            {"web": POOL},
+            nodes("app", 1),
+            haproxy_uploads_servers=nodes("store", 3, "198.18.7."),
+            haproxy_uploads={"url": url, "trusted": False, "max_age_seconds": 60},
+        )
+        for name, url in (("private", ""), ("published", "/media/"))
+    },
     "pgbouncer": inputs({"web": POOL}, nodes("app", 1), haproxy_pgbouncer_port=6432),
     "no-internal-address": inputs({"web": POOL}, nodes("app", 1), haproxy_internal_addresses=[]),
     "acme": inputs(

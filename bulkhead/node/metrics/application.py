@@ -18,11 +18,12 @@ from bulkhead.node.databases.login import database_login
 from bulkhead.node.load_balancers.dns_lookup import may_resolve_to
 from bulkhead.node.load_balancers.probe import dns_failover
 from bulkhead.node.metrics.gauges import Sample, gauge
+from bulkhead.node.object_stores.login import uploads_login
 from bulkhead.node.probing import PKI, Settings
 from bulkhead.node.release import host
 from bulkhead.node.release.listing import listing
 
-LOGINS = {login.__name__: login for login in (database_login, broker_login, cache_login)}
+LOGINS = {login.__name__: login for login in (database_login, broker_login, cache_login, uploads_login)}
 
 RUNNING = "active/running"
 # Status messages to systemd (docs/workers.md).

@@ -1,4 +1,4 @@
-"""Collectors for a host's units, certificates, VIPs, cache and database disk."""
+"""Collectors for a host's units, certificates, VIPs, cache, object store and database disk."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from bulkhead.node.caches.valkey import StoppedError, Valkey
 from bulkhead.node.caches.valkey_member import SETTINGS as VALKEY_SETTINGS
 from bulkhead.node.load_balancers import hand_over, probe
 from bulkhead.node.metrics.gauges import Sample, gauge
+from bulkhead.node.object_stores import probe as garage
 from bulkhead.node.probes import node
 from bulkhead.node.probing import Settings
 from bulkhead.node.processes import capture
@@ -85,6 +86,15 @@ def cache(_settings: Settings) -> Iterator[Sample]:
     yield gauge("cache_in_sync", info.leads or info.hears_primary)
     yield gauge("cache_memory_bytes", int(info.facts["used_memory"]))
     yield gauge("cache_memory_limit_bytes", int(info.facts["maxmemory"]))
+
+
+def object_store(settings: Settings) -> Iterator[Sample]:
+    state = garage.object_store(settings)
+    yield gauge("object_store_quorum", state["has_quorum"])
+    yield gauge("object_store_full", state["is_full"])
+    yield gauge("object_store_missing_blocks", state["missing_blocks"])
+    for member, is_up in state["members"].items():
+        yield gauge("object_store_connected", is_up, member=member)
 
 
 def database_space(_settings: Settings) -> Iterator[Sample]:

@@ -86,10 +86,11 @@ def _send(settings: Settings, volume: Volume, store: Store, accept_deletions: bo
     good = history.last_good(restic.snapshots())
     if not is_available(volume):
         raise VolumeError(f"{volume.path} is not mounted")
+    at = time.time()
+    mirror_error = volume.refresh()
     if good and good.volume_files and not accept_deletions and is_empty(volume.path):
         raise EmptyVolumeError(f"{volume.path} is empty, and its last backup has {good.volume_files} files")
     accepted = accept_deletions or bool(good and _is_restored(volume, good))
-    at = time.time()
     file = write_references(volume)
     reported_at = 0.0
 
@@ -102,6 +103,8 @@ def _send(settings: Settings, volume: Volume, store: Store, accept_deletions: bo
 
     restic.back_up(at, file, report, parent=good, accepted=accepted)
     _apply_retention(settings, volume, store, restic)
+    if mirror_error:
+        raise VolumeError(f"the backup lacks some files: {mirror_error}")
 
 
 def _apply_retention(settings: Settings, volume: Volume, store: Store, restic: Restic) -> None:

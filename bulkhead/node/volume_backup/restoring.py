@@ -56,16 +56,18 @@ def restore(settings: Settings, wanted: Order) -> None:
     if not state.read(STATE).get("merging"):
         if len(chosen) < len(wanted.snapshots):
             raise ResticError("a snapshot of the plan has expired")
-        if wanted.only_if_lost and _is_intact(volume, chosen[0]):
+        # An object store that has lost members can lack any of its files, so it is always completed.
+        if wanted.only_if_lost and not volume.bucket and _is_intact(volume, chosen[0]):
             state.note(STATE, intact=True)
             return
         _restore(restic, chosen, volume, wanted, target)
     if wanted.in_place:
         with state.locked():  # a backup must not see half of the files
             state.note(STATE, phase="placing", merging=True)
+            volume.upload(target)
             conflicts = list(merge(target, volume.path)) if target.exists() else []
             shutil.rmtree(target, ignore_errors=True)
-            state.note(STATE, left=conflicts[:MOST_NAMES])
+            state.note(STATE, left=[] if volume.bucket else conflicts[:MOST_NAMES])
             if good := [snapshot for snapshot in history.good(known.values()) if snapshot in chosen]:
                 note_restore(volume, good[-1])
 
@@ -163,6 +165,8 @@ def place(settings: Settings, wanted: Order) -> str:
     restored, live = target / wanted.path, volume.path / wanted.path
     if not restored.exists():
         raise FileNotFoundError(f"{restored} does not exist: it may have been moved already")
+    volume.refresh()
+    volume.upload(target, overwrite=bool(wanted.path))
     if not wanted.path:
         conflicts = len(list(merge(restored, live)))
         return f"Restored the missing files of {live}. Kept {conflicts} existing files and directories."
@@ -171,7 +175,9 @@ def place(settings: Settings, wanted: Order) -> str:
     if live.exists():
         live.rename(before)
     restored.rename(live)
-    return f"Restored {live}." + (f" The previous version is in {before}." if before.exists() else "")
+    return f"Restored {wanted.path if volume.bucket else live}." + (
+        f" The previous version is in {before}." if before.exists() else ""
+    )
 
 
 # --- for operators ------------------------------------------------------------------------------------------
@@ -202,7 +208,7 @@ def _files(volume: Volume) -> dict[str, Any]:
     return {
         "path": str(volume.path),
         "mounted": is_mounted,
-        "empty": is_mounted and is_empty(volume.path),
+        "empty": is_mounted and (volume.bucket.is_empty() if volume.bucket else is_empty(volume.path)),
         "free_bytes": space.f_bavail * space.f_frsize if space else 0,
     }
 

@@ -8,6 +8,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from bulkhead.node.object_stores.bucket import Bucket
+
+MEDIA = "media"  # as on a volume, so that its backups can be restored to the object store
 FILE = Path(os.environ.get("BULKHEAD_VOLUME_BACKUP", "/etc/bulkhead/volume-backup.json"))
 
 
@@ -28,6 +31,22 @@ class Volume:
     password: str  # encrypts the backups
     stores: tuple[Store, ...]
     local: bool = False  # a plain directory, not a mount point
+    bucket: Bucket | None = None  # of the object store; `media` is then only its mirror
+
+    def refresh(self) -> str:
+        """Updates the mirror. Returns an error if single files failed, which must not block all backups."""
+        if self.bucket:
+            try:
+                self.bucket.mirror(self.path / MEDIA)
+            except OSError as error:
+                self.bucket.is_empty()  # raises if the object store is down
+                return str(error)
+        return ""
+
+    def upload(self, restored: Path, *, overwrite: bool = False) -> None:
+        """Copies restored files to the bucket."""
+        if self.bucket and (restored / MEDIA).is_dir():
+            self.bucket.add(restored / MEDIA, "--ignore-times" if overwrite else "--ignore-existing")
 
 
 @dataclass(frozen=True)
@@ -55,6 +74,7 @@ def load(file: Path = FILE) -> Settings:
                 for store in volume["stores"]
             ),
             local=volume.get("local", False),
+            bucket=Bucket(volume["key"]) if "key" in volume else None,
         )
         for volume in config["volumes"]
     )

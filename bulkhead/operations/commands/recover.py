@@ -100,7 +100,7 @@ class Recovery:
         if self._request.database_only:
             self._converge("databases")
         else:
-            self._converge("site", "--skip-tags", "preflight")
+            self._converge("site", "--skip-tags", "preflight", garage_accept_lost_members=True)
         if login := clients.log_in(self._inventory, self._connections):
             self._say(f"{login} logs in to the database.")
         if self._request.database_only:

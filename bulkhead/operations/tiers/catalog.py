@@ -10,7 +10,7 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.config.tiers import CONVERGE_ORDER
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.service import LiveTier, Service
-from bulkhead.operations.tiers import backups, caches, filers, monitors, witnesses
+from bulkhead.operations.tiers import backups, caches, filers, monitors, object_stores, witnesses
 from bulkhead.operations.tiers.app_servers import service as app_servers
 from bulkhead.operations.tiers.app_servers.membership import AppServers
 from bulkhead.operations.tiers.brokers import service as brokers
@@ -30,6 +30,7 @@ CATALOG: Mapping[type[Membership], Callable[[LiveTier], Service]] = {
     AppServers: app_servers.service,
     Workers: workers.service,
     filers.Filers: filers.service,
+    object_stores.ObjectStoreMembership: object_stores.service,
     caches.CacheMembership: caches.service,
     BrokerMembership: brokers.service,
     DatabaseMembership: databases.service,

@@ -5,28 +5,36 @@ from __future__ import annotations
 import ast
 import os
 import re
+from collections.abc import Iterator
 from pathlib import PurePosixPath
 
 from bulkhead.config.derived_settings import PROVIDED
 from bulkhead.config.filers import path_of
+from bulkhead.config.places import FILES
+from bulkhead.projects.inspection import overlay
 from bulkhead.projects.inspection.description import Description, Line
+from bulkhead.projects.inspection.layout import Layout
 from bulkhead.projects.inspection.paths import directories_of, directory
 from bulkhead.projects.inspection.settings import Settings
 
 # Files that an application writes to while it runs.
 _WRITTEN = (".sqlite3", ".sqlite", ".db", ".log")
 _PLAIN = re.compile(r"[\w.~/-]+", re.ASCII)
+_FILE_FIELD = re.compile(r"\b(\w+) = [\w.]*(?:File|Image)Field\(")
+_NOT_SERVING = re.compile(r"(^|/)(tests?|testing|conftest|migrations|docs|settings)[/_.]|_tests?\.py")
+MAX_USES = 5
+STORAGE = FILES / "examples/hello/bulkhead_storage.py"
 UPLOADS = "uploads"
 VOLUMES = "inventories/shared/group_vars/all/volumes.yml"
 VOLUMES_TEXT = f"""\
 ---
 # All application servers and workers share it. Outside of the lab, mount it at {path_of(UPLOADS)}
-# on each of them, unless the environment has a bucket or only one host (docs/files.md).
+# on each of them, unless the environment has an object store, a bucket or only one host (docs/files.md).
 volumes:
   - {{id: {UPLOADS}, quota_gigabytes: 1000, state: active}}
 """
 _BUCKET = """\
-if "UPLOADS_S3_OPTIONS" in os.environ:  # the environment has a bucket (uploads_s3)
+if "UPLOADS_S3_OPTIONS" in os.environ:  # the environment has an object store or a bucket
     import json
 
     import django
@@ -38,7 +46,7 @@ if "UPLOADS_S3_OPTIONS" in os.environ:  # the environment has a bucket (uploads_
         "staticfiles": {"BACKEND": _static or "django.contrib.staticfiles.storage.StaticFilesStorage"},
         **globals().get("STORAGES", {}),
         "default": {
-            "BACKEND": "storages.backends.s3.S3Storage",
+            "BACKEND": "bulkhead_storage.Storage",
             "OPTIONS": json.loads(os.environ["UPLOADS_S3_OPTIONS"]),
         },
     }
@@ -77,7 +85,7 @@ def uploads(settings: Settings, description: Description) -> None:
     has_files = any(re.search(r"(File|Image)Field\(", text) for text in migrations)
     if not has_files and not settings.current("MEDIA_ROOT"):
         return
-    media = {"volume": UPLOADS}
+    media: dict[str, object] = {"volume": UPLOADS}
     description.managed["MEDIA_ROOT"] = 'os.environ["MEDIA_ROOT"]'
     if (variable := settings.direct(ast.Name("MEDIA_ROOT"))) and variable.name not in PROVIDED:
         description.aliases[variable.name] = Line("MEDIA_ROOT")
@@ -90,7 +98,16 @@ def uploads(settings: Settings, description: Description) -> None:
             else:
                 media["internal_path"] = f"{path_of(UPLOADS)}/private"
                 description.managed[root] = f'"{media["internal_path"]}"'
-    description.application["media"] = Line(media, "unless the environment has a bucket")
+    if uses := list(_directory_uses(layout)):
+        media["needs_directory"] = True
+        more = f", and {len(uses) - MAX_USES} more" * (len(uses) > MAX_USES)
+        description.remark(
+            "Uploads need a volume, because this code uses their directory: "
+            f"{', '.join(uses[:MAX_USES])}{more}. "
+            "If it does not run in production, remove `needs_directory` to allow the object store."
+        )
+    description.application["media"] = Line(media, "unless the environment has an object store or a bucket")
+    description.files[overlay.path_of(layout, STORAGE.stem)] = STORAGE.read_text()
     description.state(_BUCKET)
     description.files[VOLUMES] = VOLUMES_TEXT
     if url := _url(settings.value("MEDIA_URL"), ""):
@@ -98,6 +115,22 @@ def uploads(settings: Settings, description: Description) -> None:
             f"Uploads are private: only the project's views can serve them. To let ANYBODY read all of them, "
             f"add `url: {url}` to `media`."
         )
+
+
+def _directory_uses(layout: Layout) -> Iterator[str]:
+    """Code that bypasses Django's storage API, each with its place."""
+    tree = layout.tree
+    paths = [path for path in tree.below(layout.base, "*.py") if not _NOT_SERVING.search(str(path))]
+    fields = {"file", "image", "storage", "default_storage"}
+    fields.update(name for path in paths for name in _FILE_FIELD.findall(tree.text(path)))
+    use = re.compile(
+        rf"\b({'|'.join(fields)})\.path\b|X-Accel-Redirect|X-Sendfile|\bFileSystemStorage[()]|settings\.MEDIA_ROOT"
+    )
+    for path in paths:
+        for number, line in enumerate(tree.text(path).splitlines(), start=1):
+            # Django's view for development is not needed: `file.url` points elsewhere.
+            if (match := use.search(line.partition("#")[0])) and "document_root" not in line:
+                yield f"`{match[0].rstrip('()')}` in {path}:{number}"
 
 
 def writable(settings: Settings, description: Description) -> None:

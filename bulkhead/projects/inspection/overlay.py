@@ -128,7 +128,7 @@ def _write_settings(layout: Layout, module: str, description: Description) -> No
         after="".join(f"{statement}\n" for statement in after),
     )
     description.application["overlay"] = Line(DIRECTORY)
-    description.files[_path(layout, MODULE)] = text.rstrip() + "\n"
+    description.files[path_of(layout, MODULE)] = text.rstrip() + "\n"
 
 
 def _write_entry(layout: Layout, package: str, description: Description) -> None:
@@ -151,7 +151,7 @@ def _write_entry(layout: Layout, package: str, description: Description) -> None
     replaced[layout.manage[1]] = layout.manage[1].replace("manage.py", f"{ENTRY}.py")
     for name, line in application.items():
         application[name] = Line(_with_replaced(line.value, replaced), line.note, line.is_open)
-    description.files[_path(layout, ENTRY)] = _ENTRY.format(
+    description.files[path_of(layout, ENTRY)] = _ENTRY.format(
         entries=repr(entries).replace("'", '"'), first=f"    import {package}\n\n" if package else ""
     )
     description.remark(
@@ -171,5 +171,5 @@ def _with_replaced(value: object, replaced: dict[str, str]) -> object:
     return value
 
 
-def _path(layout: Layout, module: str) -> str:
+def path_of(layout: Layout, module: str) -> str:
     return str(PurePosixPath(DIRECTORY) / layout.home.relative_to(layout.base) / f"{module}.py")

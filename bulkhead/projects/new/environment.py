@@ -45,6 +45,7 @@ class Environment:
     domains: Sequence[str]
     bucket: Mapping[str, Any] | None
     receiver: Mapping[str, Any] | None = None
+    more_groups: Sequence[str] = ()  # the object store, if the uploads go there
 
     @property
     def hosts(self) -> dict[str, NewHost]:
@@ -54,24 +55,26 @@ class Environment:
     def monitors(self) -> list[str]:
         """A single host cannot report its own failure, so it has one only on request."""
         hosts = {name: member.variables() for name, member in self.hosts.items()}
-        return layout.monitors_for(hosts, self.application) if len(hosts) > 1 or self.receiver else []
+        candidates = layout.monitors_for(hosts, self.application, *self.more_groups)
+        return candidates if len(hosts) > 1 or self.receiver else []
 
     @property
     def monitor_requirement(self) -> str:
-        return (
-            f"A host with a monitor needs {layout.needed_memory(self.application, 'monitors')} MB of memory."
-        )
+        megabytes = layout.needed_memory(self.application, "monitors", *self.more_groups)
+        return f"A host with a monitor needs {megabytes} MB of memory."
 
     @property
     def lacks_uploads_mount(self) -> bool:
         is_mounted = all(member.has_uploads_mount for member in self.members)
-        return "media" in self.application and not self.bucket and not is_mounted
+        return "media" in self.application and not (self.bucket or self.more_groups or is_mounted)
 
     def files(self) -> dict[str, str]:
         """By path in the project."""
         hosts = {name: member.variables() for name, member in self.hosts.items()}
         return {
-            f"{DIRECTORY}/hosts.yml": layout.hosts_file(hosts, self.application, self.monitors),
+            f"{DIRECTORY}/hosts.yml": layout.hosts_file(
+                hosts, self.application, self.monitors, self.more_groups
+            ),
             f"{DIRECTORY}/group_vars/all/environment.yml": "\n".join(self._settings()) + "\n",
         }
 
@@ -87,6 +90,8 @@ class Environment:
             yield "monitor_retention_megabytes: 2048  # the disk is shared with the database"
         if self.bucket:
             yield from (f"uploads_s3: {layout.inline(dict(self.bucket))}", "volumes: []")
+        elif self.more_groups:
+            yield "volumes: []  # uploads are in the object store (docs/uploads.md)"
         elif self.lacks_uploads_mount and len(self.members) == 1:
             yield f"volumes: [{{id: {UPLOADS}, quota_gigabytes: 1000, state: active, local: true}}]"
 
@@ -94,7 +99,7 @@ class Environment:
         for name, member in self.hosts.items():
             addresses = f"public {member.public_address}, internal {member.node_address}"
             yield f"  {name}  {member.memory_megabytes} MB, {addresses}"
-        yield f"  tiers  {', '.join(layout.groups_for(self.application))}"
+        yield f"  tiers  {', '.join([*layout.groups_for(self.application), *self.more_groups])}"
         if self.monitors:
             yield f"         and monitors on {listed(self.monitors)}"
 
@@ -103,10 +108,15 @@ class Environment:
             yield "One host has no redundancy: if it fails, the site is down. `host.add` grows it to three."
         elif not self.network:
             yield "The hosts share no private network. They use their main addresses, with TLS."
-        if len(self.members) > 1 and self.lacks_uploads_mount:
+        if (
+            len(self.members) > 1
+            and self.lacks_uploads_mount
+            and not self.application["media"].get("optional")
+        ):
             yield (
                 f"Uploads FAIL until the hosts share storage for them. Mount it at {path_of(UPLOADS)} on "
-                "each host, or set `uploads_s3` to a bucket (docs/files.md)."
+                "each host, or set `uploads_s3` to a bucket (docs/files.md). The object store needs x86-64 "
+                "hosts with enough memory, and code that uses no directory (docs/uploads.md)."
             )
         if len(self.members) > 1 and len(self.monitors) < 2:
             yield f"Without two monitors, a dead host may go unnoticed. {self.monitor_requirement}"

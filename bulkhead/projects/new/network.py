@@ -99,9 +99,11 @@ def _default_interfaces(choice: Addresses, hosts: Mapping[str, Facts]) -> int:
     )
 
 
-def internal_ports(application: Mapping[str, Any], *, has_monitors: bool = False) -> dict[int, str]:
+def internal_ports(
+    application: Mapping[str, Any], *, has_monitors: bool = False, more_groups: Sequence[str] = ()
+) -> dict[int, str]:
     """The TCP ports on which the application's tiers accept each other, and their purposes."""
-    groups = [*groups_for(application), "builders", *["monitors"] * has_monitors]
+    groups = [*groups_for(application), *more_groups, "builders", *["monitors"] * has_monitors]
     pools = [pool["port"] for pool in completed(application)["pools"].values()]
     purposes: dict[int, str] = {}
     for group in groups:

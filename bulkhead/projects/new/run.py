@@ -5,8 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from ipaddress import IPv4Network
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +13,7 @@ import yaml
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.ssh_settings import route_to
-from bulkhead.config import places, secrets
+from bulkhead.config import places, secrets, uploads
 from bulkhead.config.filers import path_of
 from bulkhead.config.inventory import Host
 from bulkhead.errors import RefusedError, SettingsError
@@ -22,7 +21,7 @@ from bulkhead.operations.skeleton import playbooks
 from bulkhead.projects import files as project
 from bulkhead.projects.inspection import run as inspection
 from bulkhead.projects.inspection.files import UPLOADS
-from bulkhead.projects.layout import monitors_for
+from bulkhead.projects.layout import can_use_object_store, monitors_for, needed_memory
 from bulkhead.projects.new import host_keys, network, options, survey
 from bulkhead.projects.new.environment import DIRECTORY, NAME, RECEIVER, Environment, NewHost
 
@@ -56,8 +55,8 @@ def operate(request: Request) -> None:
     application = yaml.safe_load(files[inspection.FILE])["application"]
     given: dict[str, Any] = _bucket_keys(application) if bucket else {}
     given |= {"monitor_secrets": {RECEIVER: secret}} if secret else {}
-    members, shared_network = _members(hosts, application, required_network, yes=request.yes)
-    environment = Environment(members, shared_network, application, domains, bucket, receiver)
+    environment = Environment((), required_network, application, domains, bucket, receiver)
+    environment = _with_hosts(environment, hosts, yes=request.yes)
     if receiver and not environment.monitors:
         raise RefusedError(
             f"--notify needs a monitor. {environment.monitor_requirement} No project was created.",
@@ -113,20 +112,33 @@ def _bucket_keys(application: Mapping[str, Any]) -> dict[str, str]:
     return options.bucket_keys()
 
 
-def _members(
-    hosts: Sequence[Host], application: Mapping[str, Any], required_network: IPv4Network | None, *, yes: bool
-) -> tuple[list[NewHost], IPv4Network | None]:
-    """The hosts with their facts, and their private network."""
+def _with_hosts(environment: Environment, hosts: Sequence[Host], *, yes: bool) -> Environment:
+    """Adds the hosts with their facts, and their private network."""
+    application = environment.application
     survey.refuse_root(hosts)
     with Connections(connect_timeout_seconds=host_keys.CONNECT_SECONDS) as connections:
         host_keys.confirm(hosts, connections, yes=yes)
         facts = survey.survey(hosts, connections, application)
-        choices = network.candidates(facts, required_network)
+        choices = network.candidates(facts, environment.network)
         memory = {name: {"node_memory_megabytes": own.memory_megabytes} for name, own in facts.items()}
-        ports = network.internal_ports(application, has_monitors=bool(monitors_for(memory, application)))
+        groups = [uploads.GROUP] * _gets_object_store(environment, list(facts.values()))
+        has_monitors = bool(monitors_for(memory, application, *groups))
+        ports = network.internal_ports(application, has_monitors=has_monitors, more_groups=groups)
         addresses = network.first_connected(choices, hosts, connections, ports)
     members = [_member(host, facts[host.name], addresses.by_host[host.name]) for host in hosts]
-    return members, addresses.network
+    return replace(environment, members=members, network=addresses.network, more_groups=groups)
+
+
+def _gets_object_store(environment: Environment, hosts: Sequence[survey.Facts]) -> bool:
+    needed = needed_memory(environment.application, uploads.GROUP)
+    return (
+        can_use_object_store(environment.application, len(hosts))
+        and not environment.bucket
+        and not all(path_of(UPLOADS) in host.mounts for host in hosts)
+        and all(
+            host.architecture == uploads.ARCHITECTURE and host.memory_megabytes >= needed for host in hosts
+        )
+    )
 
 
 def _member(host: Host, facts: survey.Facts, node_address: str) -> NewHost:

@@ -1,6 +1,6 @@
 """Registers the tiers with `bulkhead status`."""
 
-from bulkhead.status.tiers import caches, every_host, monitors
+from bulkhead.status.tiers import caches, every_host, monitors, object_stores
 from bulkhead.status.tiers.app_servers import tier as app_servers
 from bulkhead.status.tiers.brokers import tier as brokers
 from bulkhead.status.tiers.databases import tier as databases
@@ -14,6 +14,7 @@ CATALOG = (
     databases.STATUS,
     brokers.STATUS,
     caches.STATUS,
+    object_stores.STATUS,
     workers.STATUS,
     every_host.STATUS,
     monitors.STATUS,

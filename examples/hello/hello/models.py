@@ -4,6 +4,8 @@ from django.db import models
 class Greeting(models.Model):
     name = models.CharField(max_length=50)
     answer = models.CharField(max_length=100, blank=True)
+    # With a default in the database, the previous release can still insert rows during a deploy.
+    file = models.FileField(blank=True, db_default="")
 
 
 class Scheduler(models.Model):

@@ -1,8 +1,10 @@
 """Runs without a cluster: SQLite instead of PostgreSQL, and tasks run inline instead of on a worker."""
 
 import datetime
+import tempfile
 from unittest import mock
 
+from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db import OperationalError
 from django.test import TestCase, override_settings
 
@@ -18,6 +20,12 @@ class Hello(TestCase):
         with self.captureOnCommitCallbacks(execute=True):
             self.client.post("/", {"name": "Ada"})
         self.assertContains(self.client.get("/"), "Ada: hello from localhost")
+
+    def test_upload_can_be_downloaded(self) -> None:
+        with tempfile.TemporaryDirectory() as directory, override_settings(MEDIA_ROOT=directory):
+            self.client.post("/", {"name": "Ada", "file": SimpleUploadedFile("note.txt", b"hi")})
+            self.assertContains(self.client.get("/"), '<a href="/files/1">note.txt</a>')
+            self.assertEqual(self.client.get("/files/1").getvalue(), b"hi")
 
     def test_page_works_without_brokers_and_scheduled_task_catches_up(self) -> None:
         with (

@@ -34,6 +34,10 @@ haproxy_rabbitmq_port: 5671
 haproxy_valkey_servers: []
 haproxy_valkey_port: 6379
 
+# The object store's front end needs members. Browsers reach it only if the application's uploads are there.
+haproxy_uploads_servers: []
+haproxy_uploads: {}
+
 # Certificates for the public addresses. Without any, HAProxy uses the host's certificate.
 haproxy_certificates: []
 # Also serves the certificates of role acme, each for its own name.

@@ -225,6 +225,15 @@ argument_specs:
         type: int
         default: 6379
         description: Port of Valkey with TLS, on the internal addresses and the members.
+      haproxy_uploads_servers:
+        type: list
+        elements: dict
+        default: []
+        description: The object store's members, each with C(name) and C(address).
+      haproxy_uploads:
+        type: dict
+        default: {}
+        description: How browsers get files from the object store, from the filter C(media_files).
       haproxy_pki_directory:
         type: path
         default: /etc/bulkhead/pki

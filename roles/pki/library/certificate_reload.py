@@ -62,6 +62,7 @@ class Services:
         return actions | {
             "haproxy": self.reload,
             "request-queue": self.reload,
+            "garage-proxy": self.reload,
             "pgbackrest": self.reload,
             "pgbouncer": self.reload,
             "prometheus-alertmanager": self.restart,  # its cluster reads the CAs only when it starts

@@ -9,6 +9,10 @@
         template: settings.json.j2
         mode: "0600"
         secret: true
+      - path: "{{ volume_backups_volumes | selectattr('key', 'defined') | map(attribute='path') }}" # a bucket's mirror
+        directory: true
+        owner: "{{ volume_backups_user or 'root' }}"
+        mode: "0700"
       - "{{ ['volume-backup'] | node_programs }}"
       - path: /etc/systemd/system/volume-backup@.service
         template: volume-backup.service.j2

@@ -254,7 +254,7 @@ def test_uploads_go_to_the_bucket_of_the_environment(python: Path, tmp_path: Pat
     assert project.settings()["STORAGES"] == {"staticfiles": static}
     options = UploadsBucket(bucket="shop", region="fsn1").storage_options(["id", "secret"])
     project.environment["UPLOADS_S3_OPTIONS"] = json.dumps(options)
-    default = {"BACKEND": "storages.backends.s3.S3Storage", "OPTIONS": options}
+    default = {"BACKEND": "bulkhead_storage.Storage", "OPTIONS": options}
     assert project.settings()["STORAGES"] == {"staticfiles": static, "default": default}
     assert project.problems() == set()
 

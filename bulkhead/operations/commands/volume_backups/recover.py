@@ -111,4 +111,5 @@ def _result(order: Order, state: Mapping[str, Any]) -> str:
             f"To add missing ones, run: bulkhead volumes.restore {order.volume}"
         )
     kept = "".join(f"\n  {path} already existed, and was not changed." for path in state.get("left", ()))
-    return f"Restored {order.volume}, and checked its {state['repositories']} repositories.{kept}"
+    checked = f", and checked its {state['repositories']} repositories" if state["repositories"] else ""
+    return f"Restored {order.volume}{checked}.{kept}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import posixpath
+import shlex
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -259,11 +260,12 @@ def result(
 ) -> Sequence[str]:
     ssh = ssh_command(operation.inventory.host(cluster.hosts[order.volume]))
     intact = state["repositories"] - state["damaged_count"]
-    report = [f"Restored {order.path or order.volume}. {intact} repositories in it are intact."]
+    checked = f" {intact} repositories in it are intact." if state["repositories"] else ""
+    report = [f"Restored {order.path or order.volume}.{checked}"]
     if order.in_place:
         skipped = state.get("left") or []
         return [*report, *(f"{path} already existed, and was not changed." for path in skipped)]
-    directory = state["directory"]
+    directory = shlex.quote(shlex.quote(state["directory"]))  # for two shells; users chose the name
     report += ["Inspect it:", f"  {ssh} sudo ls -l {directory}"]
     if not order.into:
         label = "Replace the live one with it:" if order.path else "Add the files that the volume lacks:"

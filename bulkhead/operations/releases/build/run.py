@@ -109,7 +109,8 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
             keep_lock(file, _resolve(build_inputs, file.stem, builder, connections, common))
             say(f"Locked them in {file}. Releases with the same requirements reuse this lock.")
         lock, resolved_lock = file.read_text(), file.name
-    lock, notes = additions.completed(lock, has_bucket=bool(inventory.variables.get("uploads_s3")))
+    has_bucket = bool(inventory.variables.get("uploads_s3") or inventory.hosts("object_stores"))
+    lock, notes = additions.completed(lock, has_bucket=has_bucket)
     release = release_id(application, build_inputs.files, platform, lock, bundled)
     fetch(inventory, release)
     if archived := stored(store, release):

@@ -31,6 +31,7 @@ exporters_collectors:
   queue_limits: "{{ __metrics_queue_limits if __metrics_is_broker else none }}"
   queues: "{{ __metrics_queues if __metrics_is_broker else none }}"
   cache: "{{ {} if inventory_hostname in groups | tier_hosts(group='caches') else none }}"
+  object_store: "{{ {} if inventory_hostname in uploads_hosts else none }}"
 
 # Reads the operations' lock and ledger. The password is derived, so that it needs no secret of its own. As with other
 # users, a rotation adds a new one and removes the old one at the end of the converge.

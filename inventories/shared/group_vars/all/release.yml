@@ -67,6 +67,7 @@ __release_secrets: >-
   {{ dict(__release_secret_names | zip(__release_secret_names | map('extract', application_secrets)))
      | combine({'DATABASE_PASSWORD': postgres_application_password},
                __release_uploads if uploads_s3 | default({}, true) else {},
+               __release_object_store if uploads_volume else {},
                {'BROKER_PASSWORD': rabbitmq_application_password}
                if groups[brokers_group] | default([]) | length > 0 else {},
                {'ETCD_PASSWORD': etcd_scheduler_password}
@@ -75,6 +76,9 @@ __release_uploads:
   UPLOADS_S3_OPTIONS: >-
     {{ uploads_s3 | storage_options(query('vars', uploads_s3.key, uploads_s3.secret)
                                     if uploads_s3.key | default('', true) else []) }}
+__release_object_store: >-
+  {{ uploads_key | object_store_settings(internal_addresses | first, pki_directory ~ '/ca.crt',
+                                         uploads_published_url) }}
 __release_secret_names: "{{ application.secrets | default([]) }}"
 __release_broker:
   BROKER_ADDRESSES: >-

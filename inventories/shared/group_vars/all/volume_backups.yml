@@ -5,13 +5,18 @@ volume_backup_stores: >-
   {{ pgbackrest_hosts
      | volume_stores(volume_backups_port | default(8433), pgbackrest_s3, [pgbackrest_s3_key, pgbackrest_s3_secret],
                      environment_name) }}
+volume_backup_sources: >-
+  {{ volumes | default([], true) | rejectattr('id', 'eq', uploads_volume) | list
+     + ([uploads_volume | mirror_volume(uploads_hosts, uploads_key)] if uploads_volume else []) }}
 # Without the encryption key for database backups, volumes are not backed up.
 volume_backups_volumes: >-
-  {{ volumes | default([], true)
+  {{ volume_backup_sources
      | volume_backups(inventory_hostname, volume_backup_clients, pgbackrest_key, volume_backup_stores)
      if pgbackrest_key and volume_backup_stores else [] }}
-volume_backups_logins: "{{ volumes | default([], true) | volume_logins(pgbackrest_key) }}"
-volume_backups_user: "{{ '' if inventory_hostname in groups[filers_group] | default([]) else application.name }}"
+volume_backups_logins: "{{ volume_backup_sources | volume_logins(pgbackrest_key) }}"
+volume_backups_user: >-
+  {{ '' if inventory_hostname in groups[filers_group] | default([])
+           or inventory_hostname not in volume_backup_clients[:1] else application.name }}
 # An hour after the databases' backup, and kept for as long. Those settings are in group_vars/databases.
 volume_backup_database: "{{ (groups[databases_group] | default([]) + [inventory_hostname]) | first }}"
 volume_backups_hour: "{{ (hostvars[volume_backup_database].pgbackrest_hour | default(2) | int + 1) % 24 }}"

@@ -24,6 +24,8 @@ haproxy_health_check_paths: "{{ (application | described).health.values() | sele
 haproxy_pgbouncer_port: "{{ 6432 if application.pooling | default('', true) else 0 }}"
 haproxy_rabbitmq_servers: "{{ groups[brokers_group] | default([]) | node_servers(hostvars) }}"
 haproxy_valkey_servers: "{{ groups[caches_group] | default([]) | node_servers(hostvars) }}"
+haproxy_uploads_servers: "{{ uploads_hosts | node_servers(hostvars) }}"
+haproxy_uploads: "{{ (application | described).media | media_files if uploads_volume else {} }}"
 haproxy_pki_directory: "{{ pki_directory }}"
 haproxy_stats_user: operator{{ login_suffix }}
 haproxy_stats_previous_logins: "{{ previous_passwords | previous_logins('haproxy_stats_password', 'operator') }}"

@@ -17,7 +17,7 @@ keepalived_peers_are_witnesses: "{{ not cluster_vips | addresses_of_kind('intern
 # HAProxy's connection limit, with front ends for the primary, the standbys, the brokers and the cache.
 keepalived_connections: >-
   {{ haproxy_memory_megabytes
-     | haproxy_process_connections(4 if groups[caches_group] | default([]) | length > 0 else 3) }}
+     | haproxy_process_connections(3 + [groups[caches_group] | default([]), uploads_hosts] | select | length) }}
 
 # In a cloud, load balancers move addresses through its API. Only a lab sets an endpoint, for its emulator.
 keepalived_cloud: >-

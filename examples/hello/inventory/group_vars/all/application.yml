@@ -11,6 +11,7 @@ application:
   build: [[python, manage.py, collectstatic, --noinput]]
   migrate: [python, manage.py, migrate, --noinput]
   health: {live: /livez, ready: /readyz}
+  media: {volume: uploads, optional: true}
   queues: {default: {}}
   schedules:
     answer_rest: {task: hello.answer_rest, queue: default, every_seconds: 60}

@@ -1,3 +1,3 @@
 ---
-# File systems for repositories and uploads (docs/storage.md): this application has none.
+# File systems for repositories and uploads (docs/storage.md).
 volumes: []

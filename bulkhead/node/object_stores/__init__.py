@@ -1,0 +1,1 @@
+"""Programs for hosts of the object store."""

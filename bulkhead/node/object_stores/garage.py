@@ -1,0 +1,99 @@
+"""This host's Garage, through its admin API."""
+
+from __future__ import annotations
+
+import http.client
+import json
+import socket
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlencode
+
+SETTINGS = Path("/etc/garage/member.json")
+SECRET = Path("/etc/garage/secret")
+SOCKET = "/run/garage/admin.sock"
+DATA = "/var/lib/garage"
+BUCKET = "uploads"
+RPC_PORT = 3901
+
+
+class GarageError(OSError):
+    """Garage refuses a request."""
+
+
+@dataclass(frozen=True)
+class Peer:
+    """A member of the current layout, as this one sees it."""
+
+    name: str
+    id: str
+    is_up: bool
+    free_bytes: int | None
+
+
+def is_full(peers: Iterable[Peer], reserved_bytes: int) -> bool:
+    """Whether a lack of space could leave a new file with fewer than two copies."""
+    unfit = [peer for peer in peers if not peer.is_up or (peer.free_bytes or 0) < reserved_bytes]
+    return len(unfit) > 1 and any(peer.is_up and peer.free_bytes is not None for peer in unfit)
+
+
+class Garage:
+    def __init__(self, seconds: float = 30) -> None:
+        settings = json.loads(SETTINGS.read_text())
+        self.name: str = settings["name"]
+        self.members: dict[str, str] = settings["members"]  # of the inventory, with their addresses
+        self.key: dict[str, str] = settings["key"]
+        self.published: bool = settings["published"]
+        self.reserved_bytes: int = settings["reserved_bytes"]
+        self._seconds = seconds
+
+    def call(self, operation: str, body: object = None, **query: str) -> Any:
+        """Raises OSError."""
+        connection = http.client.HTTPConnection("localhost")
+        with socket.socket(socket.AF_UNIX) as connection.sock:
+            connection.sock.settimeout(self._seconds)
+            connection.sock.connect(SOCKET)
+            method, data = ("GET", None) if body is None else ("POST", json.dumps(body))
+            headers = {"Authorization": f"Bearer {SECRET.read_text()}"}
+            try:
+                connection.request(method, f"/v2/{operation}?{urlencode(query)}", data, headers)
+                response = connection.getresponse()
+                result = json.loads(response.read())
+            except (http.client.HTTPException, ValueError) as error:
+                raise GarageError(f"{operation}: {error}") from None
+        if response.status != http.client.OK:
+            raise GarageError(f"{operation}: {result.get('message')}")
+        return result
+
+    def on_node(self, operation: str, body: object = None, node: str = "self") -> Any:
+        response = self.call(operation, body, node=node)
+        if response["error"]:
+            raise GarageError(f"{operation}: {'; '.join(response['error'].values())}")
+        return next(iter(response["success"].values()))
+
+    def peers(self) -> list[Peer]:
+        """Includes this member. Each host is a zone of its own name."""
+        return [
+            Peer(
+                node["role"]["zone"],
+                node["id"],
+                node["isUp"],
+                (node.get("dataPartition") or {}).get("available"),
+            )
+            for node in self.call("GetClusterStatus")["nodes"]
+            if node.get("role")
+        ]
+
+    def connect(self, name: str, id: str) -> None:
+        (result,) = self.call("ConnectClusterNodes", [f"{id}@{self.members[name]}:{RPC_PORT}"])
+        if not result["success"]:
+            raise GarageError(f"{self.name} cannot connect to {name} at {self.members[name]}:{RPC_PORT}")
+
+    def repair(self, kind: object) -> None:
+        self.on_node("LaunchRepairOperation", {"repairType": kind})
+
+    def is_changing_layout(self) -> bool:
+        versions = self.call("GetClusterLayoutHistory")["versions"]
+        return any(version["status"] == "Draining" for version in versions)

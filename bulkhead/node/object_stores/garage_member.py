@@ -1,0 +1,127 @@
+"""Manages this host's member of the object store (role garage)."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from bulkhead.node.errors import REFUSED, Refusal
+from bulkhead.node.object_stores import setup, watch
+from bulkhead.node.object_stores.bucket import Bucket
+from bulkhead.node.object_stores.garage import BUCKET, Garage, GarageError
+from bulkhead.node.object_stores.probe import object_store
+
+IMPORTED = Path("/var/lib/bulkhead/uploads-imported")
+SETTLE_SECONDS = 3
+
+
+def main(arguments: list[str]) -> int:
+    parser = argparse.ArgumentParser(prog="garage-member", description=__doc__)
+    add = parser.add_subparsers(dest="command", required=True).add_parser
+    add("status", help="print this member's view of the cluster, as JSON")
+    add("size", help="print the number of files and their bytes")
+    add("watch", help="run garage-watch.service")
+    add("identity", help="print this member's name, id and layout version")
+    apply = add("apply", help="set up the layout, bucket and key, from the identities on standard input")
+    apply.add_argument("--accept-lost-members", action="store_true")
+    add("verify", help="fail if `apply` has work to do")
+    add("wait", help="wait until this member accepts the application's key")
+    add("revoke", help="revoke the application's old keys")
+    add("restart", help="restart Garage, if the others can spare it").add_argument(
+        "--at-once", action="store_true"
+    )
+    copy = add("import", help="copy the files that the bucket lacks")
+    copy.add_argument("directory", type=Path)
+    copy.add_argument("--live", action="store_true", help="it is in use: also copy changed files")
+    add("require-imported", help="fail if a directory has uploads").add_argument("directory", type=Path)
+    try:
+        run(Garage(), parser.parse_args(arguments))
+    except (OSError, Refusal, subprocess.CalledProcessError) as error:
+        print(f"garage-member: {error}", file=sys.stderr)
+        return REFUSED
+    return 0
+
+
+def run(garage: Garage, args: argparse.Namespace) -> None:
+    commands: dict[str, Callable[[], None]] = {
+        "status": lambda: print(json.dumps(object_store({}))),
+        "size": lambda: print("{objects} {bytes}".format(**garage.call("GetBucketInfo", globalAlias=BUCKET))),
+        "watch": watch.run,
+        "identity": lambda: print(json.dumps(setup.retry(partial(setup.identity, garage)))),
+        "apply": lambda: setup.apply(
+            garage, [*map(json.loads, sys.stdin)], accept_loss=args.accept_lost_members
+        ),
+        "verify": lambda: verify(garage),
+        "wait": lambda: setup.retry(partial(setup.verify, garage)),
+        "revoke": lambda: setup.revoke(garage),
+        "restart": lambda: restart_at_once(garage) if args.at_once else restart(garage),
+        "import": lambda: import_files(garage, args.directory, is_live=args.live),
+        "require-imported": lambda: require_imported(args.directory),
+    }
+    commands[args.command]()
+
+
+def verify(garage: Garage) -> None:
+    setup.verify(garage)
+    if garage.is_changing_layout():
+        raise GarageError("a change of members has not finished")
+
+
+def restart_at_once(garage: Garage) -> None:
+    try:
+        garage.peers()  # it has started with the new secret already
+    except GarageError:
+        # A clean stop takes up to 10 s, during which no member would serve. Every write is on disk.
+        _systemctl("kill", "--signal=KILL", "garage")
+        _systemctl("restart", "garage")
+    except OSError:
+        _systemctl("restart", "garage")
+
+
+def restart(garage: Garage) -> None:
+    def require_all() -> None:
+        if down := [peer.name for peer in garage.peers() if not peer.is_up]:
+            raise GarageError(
+                f"{garage.name} cannot restart safely without {', '.join(down)}; run: bulkhead status"
+            )
+
+    _systemctl("daemon-reload")
+    try:
+        serves = object_store({})["has_quorum"]
+    except OSError:
+        serves = False
+    if not serves:
+        _systemctl("restart", "garage")
+        return
+    setup.retry(require_all, seconds=20)
+    _systemctl("restart", "garage", "garage-proxy")
+    setup.retry(require_all)
+    time.sleep(SETTLE_SECONDS)  # the other members and the load balancers poll once a second
+
+
+def _systemctl(*arguments: str) -> None:
+    subprocess.run(["systemctl", *arguments], check=True)
+
+
+def import_files(garage: Garage, directory: Path, *, is_live: bool) -> None:
+    if not directory.is_dir():
+        raise Refusal(f"{directory} is not a directory")
+    # As its owner: root cannot read an NFS mount, and must not follow a link of the application.
+    bucket = Bucket(garage.key, owner=directory.lstat())
+    if is_live:
+        bucket.add(directory, "--update")
+    else:
+        bucket.add(directory)
+        bucket.compare(directory)
+
+
+def require_imported(directory: Path) -> None:
+    if not IMPORTED.exists() and any(files for _, _, files in os.walk(directory)):
+        raise Refusal(f"{directory} has uploads that the object store lacks; run: bulkhead uploads.import")

@@ -1,0 +1,31 @@
+"""What `bulkhead status` and the metrics read on a host of the object store."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from bulkhead.node.object_stores.garage import Garage, is_full
+from bulkhead.node.probing import LIMIT, Settings
+
+BACKLOG_BLOCKS = 50  # every upload queues a few
+
+
+def object_store(_settings: Settings) -> dict[str, Any]:
+    """Only what this member knows, so that a dead one causes no delay."""
+    garage = Garage(LIMIT.seconds)
+    peers = garage.peers()
+    workers = garage.on_node("ListWorkers", {"busyOnly": True})
+    has_backlog = any(
+        worker["name"].startswith("Block resync") and (worker.get("queueLength") or 0) > BACKLOG_BLOCKS
+        for worker in workers
+    )
+    errors = garage.on_node("ListBlockErrors")
+    return {
+        "members": {peer.name: peer.is_up for peer in peers},
+        "has_quorum": bool(peers) and garage.call("GetClusterHealth")["status"] != "unavailable",
+        "is_full": is_full(peers, garage.reserved_bytes),
+        "is_syncing": has_backlog or garage.is_changing_layout(),
+        # A first attempt also fails for an upload that was interrupted.
+        "missing_blocks": sum(error["refcount"] > 0 and error["errorCount"] > 2 for error in errors),
+        "free_bytes": next((peer.free_bytes for peer in peers if peer.name == garage.name), None),
+    }

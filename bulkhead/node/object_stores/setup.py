@@ -1,0 +1,128 @@
+"""Brings Garage's layout, its bucket and its keys in line with the inventory. Prints each change."""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any, TypeVar
+
+from bulkhead.node.errors import Refusal
+from bulkhead.node.object_stores.bucket import LOCAL_PORT
+from bulkhead.node.object_stores.garage import BUCKET, Garage, GarageError
+from bulkhead.node.object_stores.login import bucket_status
+
+T = TypeVar("T")
+KEY_NAME = "application"
+ACCESS = {"read": True, "write": True, "owner": False}
+CAPACITY = 10**12  # only a weight: all members get the same share
+WAIT_SECONDS = 120
+
+
+def retry(action: Callable[[], T], seconds: float = WAIT_SECONDS) -> T:
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            return action()
+        except OSError:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.5)  # poll interval
+
+
+def identity(garage: Garage) -> dict[str, Any]:
+    id, version = garage.on_node("GetNodeInfo")["nodeId"], garage.call("GetClusterLayout")["version"]
+    return {"name": garage.name, "id": id, "version": version}
+
+
+def plan_layout(
+    current: Mapping[str, str], reported: Mapping[str, str], names: Sequence[str], *, accept_loss: bool
+) -> dict[str, str]:
+    """The id of each member by its name. A host that is not in this converge keeps its id."""
+    known = {**current, **reported}
+    if unknown := [name for name in names if name not in known]:
+        raise Refusal(f"the object store needs {', '.join(unknown)} in this converge; run: bulkhead converge")
+    layout = {name: known[name] for name in names}
+    leaving = [name for name, id in current.items() if id not in layout.values()]
+    # A host that has a new id has lost its files already.
+    if len(leaving) > 1 and not set(leaving) <= set(names) and not accept_loss:
+        raise Refusal(
+            f"{', '.join(leaving)} may have the only copies of some uploads. Remove one at a time. "
+            "If they are lost, set `garage_accept_lost_members: true` for one converge"
+        )
+    return layout
+
+
+def apply(garage: Garage, identities: Sequence[Mapping[str, Any]], *, accept_loss: bool) -> None:
+    if max(identities, key=lambda member: member["version"])["name"] != garage.name:
+        return
+    reported = {member["name"]: member["id"] for member in identities}
+    current = {peer.name: peer.id for peer in garage.peers()}
+    layout = plan_layout(current, reported, list(garage.members), accept_loss=accept_loss)
+    for name in reported.keys() - {garage.name}:
+        retry(partial(garage.connect, name, reported[name]))
+    if layout != current:
+        roles: list[object] = [{"id": id, "remove": True} for id in {*current.values()} - {*layout.values()}]
+        roles += [{"id": id, "zone": name, "capacity": CAPACITY, "tags": []} for name, id in layout.items()]
+        version = garage.call("UpdateClusterLayout", {"roles": roles})["version"]
+        garage.call("ApplyClusterLayout", {"version": version + 1})
+        print(f"members: {', '.join(layout)}")
+    _skip_departed(garage)
+    retry(partial(_create_bucket, garage))
+
+
+def _skip_departed(garage: Garage) -> None:
+    """Garage would wait forever for the members of the old layout."""
+    status = garage.call("GetClusterStatus")
+    if departed := [node for node in status["nodes"] if node["draining"]]:
+        # Without two of them, the old layout has no quorum from which to copy.
+        lacks_quorum = sum(not node["isUp"] for node in departed) > 1
+        request = {"version": status["layoutVersion"], "allowMissingData": lacks_quorum}
+        garage.call("ClusterLayoutSkipDeadNodes", request)
+
+
+def _create_bucket(garage: Garage) -> None:
+    id = garage.key["id"]
+    if not any(BUCKET in bucket["globalAliases"] for bucket in garage.call("ListBuckets")):
+        garage.call("CreateBucket", {"globalAlias": BUCKET})
+    if not any(key["id"] == id for key in garage.call("ListKeys")):
+        garage.call(
+            "ImportKey", {"accessKeyId": id, "secretAccessKey": garage.key["secret"], "name": KEY_NAME}
+        )
+    bucket = garage.call("GetBucketInfo", globalAlias=BUCKET)
+    if id not in _allowed(bucket):
+        garage.call("AllowBucketKey", {"bucketId": bucket["id"], "accessKeyId": id, "permissions": ACCESS})
+        print("added the application's key")
+    if bucket["websiteAccess"] != garage.published:
+        index = {"indexDocument": ".no-index"} if garage.published else {}
+        garage.call(
+            "UpdateBucket", {"websiteAccess": {"enabled": garage.published, **index}}, id=bucket["id"]
+        )
+        print("published" if garage.published else "private")
+
+
+def _allowed(bucket: Mapping[str, Any]) -> set[str]:
+    """The application's keys. Keys that an operator has added are left alone."""
+    keys = (key for key in bucket["keys"] if key["name"] == KEY_NAME)
+    return {key["accessKeyId"] for key in keys if key["permissions"]["read"] and key["permissions"]["write"]}
+
+
+def revoke(garage: Garage) -> None:
+    """Keeps the keys, without permissions. A deleted one could not return with an older secrets file."""
+    bucket = garage.call("GetBucketInfo", globalAlias=BUCKET)
+    for id in _allowed(bucket) - {garage.key["id"]}:
+        garage.call("DenyBucketKey", {"bucketId": bucket["id"], "accessKeyId": id, "permissions": ACCESS})
+        print("revoked an old key")
+
+
+def verify(garage: Garage) -> None:
+    """Raises OSError unless this member is set up as the inventory says, and accepts the key."""
+    if {peer.name for peer in garage.peers()} != garage.members.keys():
+        raise GarageError("its members differ from the inventory")
+    bucket = garage.call("GetBucketInfo", globalAlias=BUCKET)
+    if garage.key["id"] not in _allowed(bucket) or bucket["websiteAccess"] != garage.published:
+        raise GarageError("the bucket's permissions differ from the inventory")
+    with socket.create_connection(("127.0.0.1", LOCAL_PORT), timeout=30) as server:
+        if (status := bucket_status(server, **garage.key)) != "200":
+            raise GarageError(f"the application's key gets status {status}")

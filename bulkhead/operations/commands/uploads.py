@@ -1,0 +1,183 @@
+"""`bulkhead uploads.import`: copies existing files into the object store. It never changes their source."""
+
+from __future__ import annotations
+
+import os
+import tarfile
+import tempfile
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor, wait
+from pathlib import Path
+
+from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections
+from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.programs import last_line
+from bulkhead.cluster.volume_backups import stored_volume
+from bulkhead.config.filers import path_of
+from bulkhead.config.inventory import Host
+from bulkhead.config.uploads import GROUP
+from bulkhead.errors import FailedError, RefusedError, SettingsError
+from bulkhead.node.object_stores.garage_member import IMPORTED
+from bulkhead.operations.releases.manifest import PROGRAM as RELEASE
+from bulkhead.operations.skeleton import playbooks
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.object_stores import MEMBER
+from bulkhead.status.units import byte_count
+from bulkhead.terminal.screen import Steps
+
+COPY_SECONDS = 48 * 3600
+PROGRESS_SECONDS = 15
+BATCH_BYTES, BATCH_FILES = 256 * 10**6, 1000
+ARCHIVE, STAGING = "/var/lib/bulkhead/import.tar", "/var/lib/bulkhead/import"
+UNPACK = (
+    f"set -e; trap 'rm -rf {ARCHIVE} {STAGING}' EXIT; rm -rf {STAGING}; mkdir -m 700 {STAGING}; "
+    f"tar --extract --no-same-owner --file {ARCHIVE} --directory {STAGING}; {MEMBER} import {STAGING}"
+)
+# Whether the live release would use the object store. It connects to nothing.
+TRY_STORAGE = (
+    *("env", 'UPLOADS_S3_OPTIONS={"querystring_auth": false}', "UPLOADS_URL=/trial/", "python", "-c"),
+    "from django.core.files.storage import default_storage as storage\n"
+    "assert storage.url('a') == '/trial/a', 'its default storage is not bulkhead_storage.Storage'",
+)
+GUIDE = "See docs/uploads.md, Move existing uploads in."
+
+
+def operate(operation: Operation, connections: Connections, directory: str | None) -> None:
+    if not operation.inventory.hosts(GROUP):
+        raise SettingsError(f"The inventory has no group {GROUP}.", hint=GUIDE)
+    if directory is None:
+        _move_volume(operation, connections)
+    else:
+        _send_directory(operation, connections, Path(directory).expanduser())
+
+
+def _move_volume(operation: Operation, connections: Connections) -> None:
+    inventory = operation.inventory
+    if not (volume := stored_volume(inventory)):
+        raise SettingsError(
+            "The inventory still keeps the uploads elsewhere.",
+            hint=f"Remove the volume of `application.media` from `volumes`, without a converge. {GUIDE}",
+        )
+    source, stores = f"{path_of(volume)}/media", inventory.hosts(GROUP)
+    servers = (host for host in inventory.hosts("app_servers") if host in stores)
+    host = next(
+        (host for host in servers if not connections.run(host, f"test -d {source}", check=False).code), None
+    )
+    if host is None:
+        raise RefusedError(
+            f"No application server in {GROUP} has the directory {source}.",
+            hint="To import files from this machine, run: bulkhead uploads.import DIRECTORY",
+        )
+    if not connections.run(host, f"test -e {IMPORTED}.done", check=False).code:
+        # Another copy would bring back the files that users have deleted since.
+        operation.has_nothing_to_do(f"Nothing to do: {source} on {host.name} has been imported.")
+        return
+    if (trial := RELEASE.run(connections, host, "run", *TRY_STORAGE, check=False)).code:
+        raise RefusedError(
+            f"The live release cannot use the object store: {last_line(trial.stderr)}",
+            hint=f"Run `bulkhead deploy` first, while the inventory still has the volume. {GUIDE}",
+        )
+    playbooks.check()
+    operation.say(
+        f"Move the uploads of {inventory.environment_name} to its object store ({_size(connections, host)}):"
+    )
+    titles = (
+        f"copy {source}",
+        "converge, which switches the application",
+        "copy what was uploaded meanwhile",
+    )
+    operation.say("\n".join(f"  {title}" for title in titles))
+    if not operation.confirm("Import?"):
+        return
+    steps = Steps(len(titles))
+    with operation.locked(connections) as actions, operation.record():
+        steps.step(titles[0], host=host.name)
+        _copy(actions, connections, host, source, steps)
+        for store in stores:
+            actions.run(store, f"touch {IMPORTED}", timeout_seconds=COMMAND_TIMEOUT_SECONDS)
+        steps.step(titles[1])
+        playbooks.play(operation, connections, "load_balancers")  # first, so that new URLs work at once
+        playbooks.play(operation, connections, "site", ["--skip-tags", "preflight"])
+        steps.step(titles[2], host=host.name)
+        _copy(actions, connections, host, source, steps)
+        actions.run(host, f"touch {IMPORTED}.done", timeout_seconds=COMMAND_TIMEOUT_SECONDS)
+    operation.say(
+        f"The object store has {_size(connections, host)}. You can now delete {source} on {host.name}."
+    )
+
+
+def _copy(actions: Actions, connections: Connections, host: Host, source: str, steps: Steps) -> None:
+    pool = ThreadPoolExecutor(1)
+    copy = pool.submit(MEMBER.run, actions, host, "import", "--live", source, seconds=COPY_SECONDS)
+    pool.shutdown(wait=False)  # Ctrl-C must not wait for it
+    while wait([copy], PROGRESS_SECONDS).not_done:
+        steps.note(_size(connections, host))
+    copy.result()
+
+
+def _size(connections: Connections, host: Host) -> str:
+    result = MEMBER.run(connections, host, "size", check=False)
+    if result.code:
+        raise FailedError(
+            f"The object store on {host.name} is not ready: {last_line(result.stderr)}",
+            hint="Run: bulkhead status",
+        )
+    files, size = map(int, result.stdout.split())
+    return f"{files:,} files, {byte_count(size)}"
+
+
+def _send_directory(operation: Operation, connections: Connections, root: Path) -> None:
+    files, host = files_in(root), operation.inventory.hosts(GROUP)[-1]
+    operation.say(
+        f"Copy {len(files):,} files, {byte_count(sum(files.values()))} from {root} to the object store of "
+        f"{operation.inventory.environment_name}, which has {_size(connections, host)}. None is overwritten."
+    )
+    if not operation.confirm("Import?"):
+        return
+    all_batches = list(batches(files))
+    steps = Steps(len(all_batches))
+    with operation.locked(connections) as actions, operation.record():
+        for batch in all_batches:
+            steps.step(f"{len(batch)} files, from {batch[0].relative_to(root)}", host=host.name)
+            with tempfile.NamedTemporaryFile() as file:
+                with tarfile.open(file.name, "w", dereference=True) as archive:
+                    for path in batch:
+                        archive.add(path, path.relative_to(root))
+                connections.put(host, Path(file.name), ARCHIVE, mode=0o600, timeout_seconds=COPY_SECONDS)
+            if (result := actions.run(host, UNPACK, timeout_seconds=COPY_SECONDS, check=False)).code:
+                raise FailedError(
+                    f"The import stopped: {last_line(result.stderr)}",
+                    hint=f"If a stored file has its name, rename it. Then run: {operation.command}",
+                )
+    operation.say(f"Imported and verified {len(files):,} files.")
+
+
+def files_in(root: Path) -> dict[Path, int]:
+    """Every file with its size. Raises SettingsError if one cannot be imported."""
+    if not root.is_dir():
+        raise SettingsError(f"{root} is not a directory on this machine.", hint="Pass a copy of MEDIA_ROOT.")
+    files = {}
+    for path in sorted(root.rglob("*")):
+        if path.is_symlink() or not (path.is_file() or path.is_dir()):
+            raise SettingsError(
+                f"{path} is a link or a special file.", hint="Replace it with a copy, or remove it."
+            )
+        if not os.access(path, os.R_OK):
+            raise SettingsError(f"{path} is not readable.", hint="Fix its permissions.")
+        if path.is_file():
+            files[path] = path.stat().st_size
+    return files
+
+
+def batches(files: Mapping[Path, int]) -> Iterator[list[Path]]:
+    """So that the host needs little temporary space."""
+    batch: list[Path] = []
+    total = 0
+    for path, size in files.items():
+        if batch and (total + size > BATCH_BYTES or len(batch) == BATCH_FILES):
+            yield batch
+            batch, total = [], 0
+        batch.append(path)
+        total += size
+    if batch:
+        yield batch

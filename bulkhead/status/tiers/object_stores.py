@@ -1,0 +1,111 @@
+"""The object store: whether it serves uploads, and whether it can spare a member."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rich.console import RenderableType
+
+from bulkhead.cluster.garage import GarageMember
+from bulkhead.config.problem import listed
+from bulkhead.config.tiers import TIERS
+from bulkhead.config.uploads import GROUP
+from bulkhead.node.object_stores import probe
+from bulkhead.node.object_stores.login import uploads_login
+from bulkhead.status.codes import Code
+from bulkhead.status.host_facts import HostFacts
+from bulkhead.status.judge import UNKNOWN, Judge
+from bulkhead.status.pools import Pool, Seen, pool_of, states_of
+from bulkhead.status.tier import TierStatus
+from bulkhead.status.units import byte_count
+from bulkhead.status.widgets import BAD, GOOD, columns, state_label
+
+FACT, SERVER, BACK_END = "object_store", "garage.service", "uploads"
+
+
+@dataclass(frozen=True)
+class ObjectStore:
+    name: str
+    state: str
+    free_bytes: int | None
+    is_healthy: bool
+
+
+def object_stores(judge: Judge) -> tuple[ObjectStore, ...]:
+    nodes = judge.nodes(GROUP)
+    members = {node.host: node.object_store for node in nodes if node.object_store}
+    if (
+        nodes
+        and not any(member.has_quorum for member in members.values())
+        and not judge.any_busy(GROUP, FACT)
+    ):
+        message = "uploads and downloads fail: the object store has no quorum"
+        judge.report(Code.uploads_unavailable, judge.environment, message, judge.journal(GROUP, SERVER))
+    if full := [name for name, member in members.items() if member.is_full]:
+        message = "uploads are refused: too few hosts of the object store have free disk space"
+        judge.report(
+            Code.uploads_full, judge.environment, message, judge.on(full[0], "df -h /var/lib/garage")
+        )
+    for node in judge.reached(GROUP):
+        _check_member(judge, node, list(members))
+    return tuple(map(_row, nodes))
+
+
+def _check_member(judge: Judge, node: HostFacts, running: list[str]) -> None:
+    host, member = node.host, node.object_store
+    if member is None:
+        if node.services.get(SERVER, "active") == "active":
+            message = f"{host}: Garage does not respond: {node.unknown.get(FACT, UNKNOWN)}"
+            judge.silent(node, FACT, message, judge.journal(host, SERVER), Code.object_store_unresponsive)
+    elif lost := [name for name in running if name != host and not member.members.get(name)]:
+        message = f"Garage on {host} is not connected to {listed(lost)}. Check again; if this persists:"
+        judge.report(Code.object_store_disconnected, host, message, judge.converge(GROUP))
+    elif member.missing_blocks:
+        message = (
+            f"{host} lacks {member.missing_blocks} blocks of uploads, and cannot get them (docs/uploads.md)"
+        )
+        judge.report(
+            Code.object_store_blocks_missing, host, message, judge.on(host, "sudo garage block list-errors")
+        )
+    elif member.is_syncing:
+        message = f"{host} is syncing uploads, so some may have only two copies"
+        judge.report(Code.object_store_syncing, host, message, judge.on(host, "sudo garage stats"))
+
+
+def _row(node: HostFacts) -> ObjectStore:
+    member = node.object_store
+    if member is None:
+        return ObjectStore(node.host, "unreachable" if node.unreachable else "down", None, is_healthy=False)
+    problem = "no quorum" if not member.has_quorum else "read-only" if member.is_full else ""
+    state = problem or ("syncing" if member.is_syncing else "serving")
+    return ObjectStore(node.host, state, member.free_bytes, is_healthy=not problem)
+
+
+def _table(rows: tuple[ObjectStore, ...]) -> RenderableType:
+    table = columns("", "state", "free disk")
+    for row in rows:
+        free = "" if row.free_bytes is None else byte_count(row.free_bytes)
+        table.add_row(row.name, state_label(row.state, GOOD if row.is_healthy else BAD), free)
+    return table
+
+
+def _pool(judge: Judge, by_balancer: Seen) -> Pool:
+    pool = pool_of(judge, "uploads", BACK_END, GROUP, by_balancer)
+    for server in pool.servers:
+        node = judge.facts.nodes[server.name]
+        is_running = all(node.services.get(unit) == "active" for unit in TIERS[GROUP].units)
+        if not server.is_healthy and is_running and node.object_store and node.object_store.has_quorum:
+            message = f"{server.name} should be up in pool uploads: {states_of(server)}"
+            judge.report(Code.object_store_misrouted, server.name, message, judge.converge("site"))
+    return pool
+
+
+STATUS = TierStatus(
+    GROUP,
+    probe,
+    login=uploads_login,
+    parse=lambda response: {FACT: response.parsed(FACT, lambda data: GarageMember(**data))},
+    check=lambda judge: {GROUP: object_stores(judge)},
+    sections=lambda view: [("UPLOADS", view.object_stores, _table(view.object_stores))],
+    back_ends={BACK_END: _pool},
+)

@@ -1,0 +1,2 @@
+---
+volumes: [{id: uploads, quota_gigabytes: 10, state: active, local: true}]

@@ -1,0 +1,307 @@
+"""The object store on three shared hosts. The tests share one cluster, and every file that they upload."""
+
+import hashlib
+import json
+import os
+from contextlib import ExitStack, contextmanager
+
+import pytest
+from uploader import (
+    ADDRESSES,
+    Results,
+    assert_nothing_lost,
+    link,
+    report,
+    request,
+    response,
+    round_trip,
+    upload,
+    uploading,
+)
+
+from bulkhead.errors import FailedError
+from tests.lab_operator import (
+    INVENTORY,
+    add_to_inventory,
+    bulkhead,
+    container,
+    create_machines,
+    destroy,
+    findings,
+    healthy_status,
+    on,
+    run,
+    use_editable_inventory,
+)
+from tests.scenario import wait_until
+
+STALL_SECONDS = 10  # docs/uploads.md
+ODD_NAME = "année 2026/Müller & Söhne + 50% (日本).txt"
+MEMBER = "/usr/local/lib/bulkhead/garage-member"
+
+
+@pytest.fixture(autouse=True)
+def editable_inventory(monkeypatch):
+    use_editable_inventory(monkeypatch)
+
+
+def measure(title, **options):
+    results = Results()
+    for _ in range(20):
+        round_trip("host1", "host1", results, **options)
+    report(title, results)
+    assert not results.errors
+
+
+def wait_for_uploads(results, count):
+    target = len(results.writes) + count
+    wait_until(lambda: len(results.writes) >= target, 180, f"{count} more uploads succeed")
+
+
+def others(host):
+    return [name for name in ADDRESSES if name != host]
+
+
+@contextmanager
+def killed(*hosts):
+    run("podman", "kill", *map(container, hosts))
+    try:
+        yield
+    finally:
+        run("podman", "wait", *map(container, hosts))
+        run("podman", "start", *map(container, hosts))
+
+
+@contextmanager
+def frozen(host):
+    run("podman", "pause", container(host))
+    try:
+        yield
+    finally:
+        run("podman", "unpause", container(host))
+
+
+@contextmanager
+def partitioned(host):
+    peers = ", ".join(ADDRESSES[peer] for peer in others(host))
+    chains = (
+        f"chain {hook} {{ type filter hook {hook} priority -10; ip {end} {{ {peers} }} drop; }};"
+        for hook, end in (("input", "saddr"), ("output", "daddr"))
+    )
+    on(host, f"nft 'table inet partition {{ {' '.join(chains)} }}'")
+    try:
+        yield
+    finally:
+        on(host, "nft delete table inet partition")
+
+
+def test_uploads_move_in_from_one_disk():
+    upload("host1", ODD_NAME, b"odd")
+    measure("local disk", through_application=True)
+    (INVENTORY / "group_vars/all/volumes.yml").write_text("volumes: []\n")
+    assert "uploads.import" in bulkhead("converge", "object_stores", exit_code=FailedError.exit_code)
+    with uploading("uploads.import", reads=False) as results:
+        bulkhead("uploads.import", "--yes")
+    assert not results.errors
+    assert_nothing_lost("host2")
+    assert "Nothing to do" in bulkhead("uploads.import", "--yes")
+    measure("object store, read by Django", through_application=True)
+    measure("object store, read by the browser")
+
+
+def test_application_grows_to_three_hosts():
+    for host in others("host1"):
+        add_to_inventory(host, ADDRESSES[host], ["app_servers"])
+    bulkhead("host.add", "host2,host3", "--yes")
+    assert [row["state"] for row in healthy_status()["object_stores"]] == ["serving"] * 3
+
+
+def test_directory_is_imported_and_overwrites_nothing(tmp_path):
+    (tmp_path / "café menu.pdf").write_bytes(b"menu")
+    bulkhead("uploads.import", str(tmp_path), "--yes")
+    (tmp_path / "café menu.pdf").write_bytes(b"MENU")
+    assert "café menu.pdf" in bulkhead(
+        "uploads.import", str(tmp_path), "--yes", exit_code=FailedError.exit_code
+    )
+    _, body, headers = request("host1", "GET", link("café menu.pdf"))
+    assert (body, headers["Content-Type"]) == (b"menu", "application/pdf")
+
+
+def test_private_file_needs_its_own_signature():
+    url = upload("host1", "private.txt", b"private")
+    path = url.partition("?")[0]
+    assert request("host2", "GET", url, headers={"Range": "bytes=1-3"})[:2] == (206, b"riv")
+    assert request("host2", "GET", url)[2]["Cache-Control"] == "private, no-cache"
+    for refused in (path, url.replace("private.txt", "other.txt"), "/_bulkhead/uploads/"):
+        assert request("host2", "GET", refused, headers={"X-Bulkhead-Published": "yes"})[0] == 403
+    assert request("host2", "DELETE", url)[0] == 405
+
+
+def test_uploaded_scripts_cannot_run():
+    names = ("a.html", "a.svg", "a.js", "a.png")
+    html, svg, script, image = (request("host1", "GET", upload("host1", name, b"x"))[2] for name in names)
+    assert all("sandbox" in headers["Content-Security-Policy"] for headers in (html, svg))
+    assert (script["Content-Type"], script["X-Content-Type-Options"]) == ("text/plain", "nosniff")
+    assert (image["Content-Type"], image["Content-Security-Policy"]) == ("image/png", None)
+
+
+def test_application_reaches_only_its_bucket():
+    code = (
+        "from django.core.files.storage import default_storage as storage\n"
+        "storage.connection.meta.client.create_bucket(Bucket='another')"
+    )
+    assert "AccessDenied" in bulkhead("app.run", "python", "-c", code, exit_code=1)
+    for path in ("/etc/garage/secret", "/var/lib/garage", "/run/garage"):
+        on("host1", f"test -e {path} && runuser -u journal -- test ! -r {path}")
+
+
+@pytest.mark.parametrize(("fault", "host"), [(killed, "host1"), (frozen, "host2"), (partitioned, "host3")])
+def test_uploads_continue_without_one_host(fault, host):
+    with (
+        ExitStack() as outage,
+        uploading(f"{host} {fault.__name__}", others(host), pause=0.5, clients=2) as results,
+    ):
+        wait_for_uploads(results, 6)
+        outage.enter_context(fault(host))
+        wait_for_uploads(results, 30)
+    healthy_status()
+    assert max(results.writes + results.reads) < STALL_SECONDS
+    assert len(results.errors) <= 2  # each client's request to the application on that host
+    assert_nothing_lost(host)
+
+
+def test_all_hosts_stop_at_once():
+    """The page cache survives this. test_power_cut.py cuts a disk's power."""
+    with ExitStack() as outage, uploading("all hosts killed", pause=0.1, clients=2) as results:
+        wait_for_uploads(results, 10)
+        outage.enter_context(killed(*ADDRESSES))
+    healthy_status()
+    assert_nothing_lost("host1")
+
+
+def test_deleted_file_is_restored():
+    bulkhead("volumes.backup", "--yes")
+    bulkhead("volumes.drill", "--yes")
+    request("host1", "DELETE", link(ODD_NAME).partition("?")[0].replace("/_bulkhead/uploads/", "/files/"))
+    assert request("host1", "GET", link(ODD_NAME))[0] == 404
+    output = bulkhead("volumes.restore", "uploads", f"media/{ODD_NAME}", "--yes")
+    run("sh", "-c", next(line for line in output.splitlines() if line.endswith(" place")))
+    assert request("host1", "GET", link(ODD_NAME))[:2] == (200, b"odd")
+
+
+@contextmanager
+def small_disk(host):
+    """Moves Garage's files to a file system of their own, with 50 MB more than the reserve."""
+    units = "garage-proxy garage-watch garage"
+    on(
+        host,
+        f"set -e; systemctl stop {units}; cd /var/lib; mv garage saved; mkdir garage; "
+        "mount -t tmpfs -o size=$(($(du -sm saved | cut -f1) + 3072 + 50))m small garage; "
+        f"cp -a saved/. garage; rm -r saved; systemctl start {units}",
+    )
+    try:
+        yield
+    finally:
+        on(
+            host,
+            f"set -e; systemctl stop {units}; cd /var/lib; rm -f garage/filler; cp -a garage saved; "
+            f"umount garage; mv -T saved garage; systemctl start {units}",
+        )
+
+
+def test_full_disks_refuse_uploads_and_lose_none():
+    fill = (
+        "fallocate --length $(($(df --output=avail /var/lib/garage | tail -1) - 100))K /var/lib/garage/filler"
+    )
+    with small_disk("host2"), small_disk("host3"):
+        healthy_status()
+        with uploading("one full disk", pause=0.5) as results:
+            on("host3", fill)
+            wait_for_uploads(results, 10)
+        assert not results.errors
+        with uploading("two full disks", pause=0.5) as results:
+            on("host2", "fallocate --length 100M /var/lib/garage/filler")
+            wait_until(lambda: results.errors, 90, "an upload is refused")
+        assert ("uploads_full", "uploads") in findings()
+        assert_nothing_lost("host1")
+    healthy_status()
+    upload("host1", "after a full disk", b"space")
+
+
+def test_rotation_revokes_the_old_key():
+    old = link(ODD_NAME)
+    with uploading("rotation") as results:
+        bulkhead("secrets", "--rotate")
+        bulkhead("converge")
+    assert not results.errors
+    assert request("host1", "GET", old)[0] == 403
+
+
+def test_patch_fails_no_upload():
+    with uploading("patch --reboot") as results:
+        bulkhead("patch", "host2", "--reboot", "--yes")
+    assert not results.errors
+
+
+def test_empty_host_gets_every_file():
+    destroy("host3")
+    create_machines()
+    with uploading("host.replace", others("host3")) as results:
+        bulkhead("host.replace", "host3", "--yes")
+    assert not results.errors
+    wait_until(
+        lambda: not json.loads(on("host3", f"{MEMBER} status"))["is_syncing"],
+        300,
+        "it has synced",
+        poll_seconds=3,
+    )
+    blocks = "cd /var/lib/garage/data && find . -name '*.zst' | wc -l"
+    wait_until(lambda: int(on("host3", blocks)) >= len(results.writes) + 100, 60, "it has the older blocks")
+    healthy_status()
+    assert_nothing_lost("host3")
+
+
+def test_recover_from_the_backups_alone():
+    bulkhead("volumes.backup", "--yes")
+    destroy("host2", "host3")
+    on(
+        "host1",
+        "systemctl stop garage-proxy garage patroni etcd; "
+        "rm -rf /var/lib/garage/* /var/lib/postgresql/*/* /var/lib/etcd/* /srv/volumes/uploads",
+    )
+    create_machines()
+    bulkhead("recover", "--yes")
+    assert_nothing_lost("host2")
+
+
+def test_published_files_can_be_cached():
+    description = INVENTORY / "group_vars/all/application.yml"
+    published = "{volume: uploads, url: /media/, max_age_seconds: 600}"
+    description.write_text(description.read_text().replace("{volume: uploads}", published))
+    bulkhead("converge")
+    url = link(ODD_NAME)
+    _, body, headers = request("host2", "GET", url)
+    assert url.startswith("/media/")
+    assert (body, headers["Cache-Control"]) == (b"odd", "public, max-age=600")
+    assert request("host3", "GET", url, headers={"If-None-Match": headers["ETag"]})[0] == 304
+    assert request("host1", "PUT", "/files/.env", b"hidden")[0] == 200
+    assert {request("host1", "GET", f"/media/{name}")[0] for name in ("", ".env", "%2Eenv", "load/")} == {404}
+
+
+def test_file_of_one_gigabyte():
+    digest = hashlib.sha256()
+
+    def chunks():
+        for _ in range(1000):
+            digest.update(chunk := os.urandom(10**6))
+            yield chunk
+
+    with response(
+        "host1", "PUT", "/files/large.bin", chunks(), {"Content-Length": 10**9}, seconds=900
+    ) as reply:
+        assert reply.status == 200
+    with response("host2", "GET", link("large.bin")) as reply:
+        assert hashlib.file_digest(reply, "sha256").digest() == digest.digest()
+    peaks = "for pid in $(pgrep --group garage); do grep -E 'Name|HWM|Anon' /proc/$pid/status | xargs; done"
+    for host in ADDRESSES:
+        print(host, on(host, peaks), sep="\n")

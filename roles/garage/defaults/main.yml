@@ -1,0 +1,26 @@
+---
+# garage_members, garage_cluster_password, garage_key: required
+
+# This host's address, as in the list of members.
+garage_address: "{{ node_address }}"
+
+# Files are private unless the application publishes them.
+garage_published: false
+
+# On a full disk, Garage acknowledges files that it has not stored. This is also more than
+# postgres_reserved_disk_megabytes, so that uploads cannot make the database drop its queued WAL.
+garage_reserved_disk_megabytes: 3072
+
+# Where the uploads were before. Switching without an import would hide them.
+garage_previous_directory: ""
+
+# Two members can have the only copies of a file.
+garage_accept_lost_members: false
+
+# Debian 13 has no package.
+garage_package_url: https://conda.anaconda.org/conda-forge/linux-64/garage-2.2.0-he16cf4b_0.conda
+garage_package_sha256: 57da8bd12c48db813a0874949e30238f90bcf53194957f5cee1d37f8624e84c9
+
+# Directory of the host's key and certificates, and the group that can read the key (role pki).
+garage_pki_directory: /etc/bulkhead/pki
+garage_pki_group: bulkhead-pki

@@ -1,0 +1,15 @@
+---
+- name: Preflight
+  ansible.builtin.import_tasks: preflight.yml
+
+- name: Install
+  ansible.builtin.import_tasks: install.yml
+
+- name: Configure
+  ansible.builtin.import_tasks: configure.yml
+
+- name: Service
+  ansible.builtin.import_tasks: service.yml
+
+- name: Cluster
+  ansible.builtin.import_tasks: cluster.yml
