@@ -78,7 +78,7 @@ COMMANDS = {
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
     "Inspect": ("status", "logs", "dashboard", "queues", "volumes", "releases", "ledger", "lb.invariants"),
     "Alerts": ("alerts.test", "silence"),
-    "Releases": ("deploy", "rollback", "app.run"),
+    "Releases": ("deploy", "rollback", "app.check", "app.run"),
     "Hosts": (
         "patch",
         "host.add",

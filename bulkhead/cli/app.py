@@ -5,6 +5,7 @@ from __future__ import annotations
 from invoke.collection import Collection
 from invoke.context import Context
 
+from bulkhead.cli.session import session
 from bulkhead.terminal.screen import operation
 
 
@@ -30,4 +31,14 @@ def run(_context: Context, command: str, host: str | None = None) -> int:
     return operate(command, host)
 
 
-collection = Collection("app", inspect, run)
+@operation()
+def check(_context: Context, json: bool = False) -> None:
+    """Check the application's real settings on a host; deploy nothing."""
+    from bulkhead.operations.commands.deploy.check import operate
+
+    with session("app.check", yes=True, dry_run=False) as (started, connections):
+        connections.fail_fast = True
+        operate(started, connections, as_json=json)
+
+
+collection = Collection("app", inspect, check, run)

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import os
-import tomllib
 from collections.abc import Sequence
 from pathlib import Path
 
 from bulkhead import __version__
-from bulkhead.config import places
+from bulkhead.config import places, project_file
 from bulkhead.errors import SettingsError
 from bulkhead.terminal import screen
 
-PIN = "bulkhead.toml"
+PIN = project_file.NAME
 WITHOUT = ("new", "inspect", "up", "down")  # commands that need no environment
 # Commands that ignore the environment, with the names that they accept for it.
 FIXED = {"new": (), "app.inspect": (), "lab.up": (places.LAB,), "lab.down": (places.LAB,)}
@@ -40,12 +39,7 @@ def choose(name: str | None, commands: Sequence[str]) -> None:
 
 
 def _require_version(pin: Path) -> None:
-    if not pin.is_file():
-        return
-    try:
-        pinned = tomllib.loads(pin.read_text(encoding="utf-8")).get("version")
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise SettingsError(f"{pin} is not valid TOML: {error}.", hint="Correct it.") from None
+    pinned = project_file.read().get("version")
     if pinned not in (None, __version__):
         raise SettingsError(
             f"This project uses Bulkhead {pinned} ({pin}), but this is {__version__}.",

@@ -57,6 +57,7 @@ COMMAND_PLACEHOLDERS = {
 # The arguments of each command's example.
 EXAMPLES = {
     "alerts.test": "",
+    "app.check": "",
     "app.inspect": "../shop",
     "app.run": "python manage.py createsuperuser",
     "brokers.restart": "--dry-run",

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import difflib
+import re
 import shlex
+import sys
 from collections.abc import Sequence
 from typing import Any
 
@@ -16,6 +18,7 @@ from bulkhead.cli.environment import choose
 from bulkhead.cli.help import command_help, usage
 from bulkhead.cli.options import StrictProgram, unknown_option
 from bulkhead.errors import Error, SettingsError
+from bulkhead.terminal.screen import outlive_readers
 
 USAGE = """\
 Usage: bulkhead [--environment NAME] COMMAND [OPERANDS] [OPTIONS]
@@ -72,9 +75,13 @@ class Bulkhead(StrictProgram):
         if "required positional arguments" in message and error.context is not None:
             return f"An operand is missing.\n  Usage: {usage(str(error.context.name))}"
         unknown = message.removeprefix("No idea what '").removesuffix("' is!")
+        if option := re.match(r"Flag <Argument: ([\w-]+).* needed value", message):
+            return f"--{option[1].replace('_', '-')} needs a value."
         if unknown == message:
             return message
         unknown = (error.context and unknown_option(error.context)) or unknown
+        if "new" in self.argv and not unknown.startswith("-") and {"--hosts", "--domain"} & {*self.argv}:
+            return f"Unexpected {unknown!r}.\n  Write a list once, with commas and no spaces: A,B,C"
         similar = difflib.get_close_matches(unknown, namespace.task_names, n=1)
         hint = f"Did you mean `bulkhead {similar[0]}`?" if similar else "`bulkhead` lists the commands."
         return f"There is no command or option {unknown!r}.\n  {hint}"
@@ -106,4 +113,8 @@ program = Bulkhead(
 
 
 def main() -> None:
-    program.run()
+    outlive_readers()
+    try:
+        program.run()
+    finally:
+        sys.stdout.flush()

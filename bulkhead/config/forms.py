@@ -33,7 +33,7 @@ WsgiEntry = Annotated[
 VariableName = Annotated[str, form(r"[A-Z_][A-Z0-9_]*", "an environment variable name in capitals", 128)]
 # Several lines are possible, for example a key in PEM format.
 VariableValue = Annotated[
-    str, form(r"[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f]*", "text without control characters", 65536)
+    str, form(r"[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f]*", "text without control characters", 131072)
 ]
 PythonVersion = Annotated[str, form(r"3\.1[1-4](\.\d+)?", 'a version from "3.11" to "3.14"')]
 # They become parts of the names of systemd units.

@@ -304,7 +304,10 @@ def check_files(sources: str = "", *, groups: str = "*") -> None:
     """Raises SettingsError for a file that Ansible cannot read. Its own errors do not name the file."""
     from bulkhead.config import inventory_files  # slow import
 
-    inventory_files.check([project() / source for source in _sources(sources).split(",")], groups=groups)
+    paths = [project() / source for source in _sources(sources).split(",")]
+    inventory_files.check(paths, groups=groups)
+    if paths[-1].parent.name == ".lab" and not paths[-1].exists():
+        raise _no_lab()
 
 
 def _no_lab() -> SettingsError:

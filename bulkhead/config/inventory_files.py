@@ -19,6 +19,11 @@ def check(sources: Iterable[Path], *, groups: str) -> None:
     variables = {file: secrets_file.check(file) for file in files}
     # Otherwise the inventory would silently have Bulkhead's example.
     own = [file for file in files if not file.is_relative_to(FILES)]
+    for file in own:
+        if file.name == "hosts.yml" and not file.read_text().strip("-\r\n "):
+            raise SettingsError(
+                f"{file} is empty.", hint="List the hosts and their groups (docs/inventory.md)."
+            )
     if not any("application" in variables[file] for file in own):
         for file in own:
             if file.stem == "application":
@@ -32,6 +37,12 @@ def variable(sources: Iterable[Path], name: str) -> Any:
     """A variable of group_vars/all, or None. Needs no hosts, and ignores encrypted files."""
     files = [secrets_file.check(file) for source in sources for file in _files(source, "all")]
     return next((variables[name] for variables in reversed(files) if name in variables), None)
+
+
+def own_files(sources: Iterable[Path]) -> list[Path]:
+    """The operator's files, without Bulkhead's and those that the lab generates."""
+    own = (source for source in sources if not source.is_relative_to(FILES) and ".lab" not in source.parts)
+    return [file for source in own for file in _files(source, "*")]
 
 
 def _files(source: Path, groups: str) -> Iterator[Path]:

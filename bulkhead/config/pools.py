@@ -75,7 +75,8 @@ class HttpPool(_Pool):
     )
     smoke_paths: tuple[UrlPath, ...] = Field(
         (),
-        description="Pages that a deploy requests from each switched server while the pool has no traffic. "
+        description="Pages that a deploy visits, and requests "
+        "from each switched server while the pool has no traffic. "
         "Default: the path of the first route.",
     )
     workers: Positive = Field(

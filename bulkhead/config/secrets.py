@@ -75,9 +75,15 @@ def complete(present: dict[str, Any], environment: str, application_secrets: Seq
             full[secret.name] = _GENERATORS[secret.kind](full, environment)
     values = dict(full.get(APPLICATION_SECRETS) or {})
     for name in application_secrets:
-        values[name] = values.get(name) or random_text(PASSWORD_LENGTH)
+        values[name] = values.get(name) or _application_secret(name)
     full[APPLICATION_SECRETS] = values
     return full
+
+
+def _application_secret(name: str) -> str:
+    if re.search("FERNET|ENCRYPTION_KEY", name):  # Fernet accepts only 32 bytes in base64
+        return f"{secrets.token_urlsafe(32)}="
+    return random_text(PASSWORD_LENGTH)
 
 
 def rotated(present: Mapping[str, Any]) -> dict[str, Any]:

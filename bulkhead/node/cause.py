@@ -17,7 +17,7 @@ _EXCEPTION = re.compile(r"(?P<type>[A-Za-z_][\w.]*)(?:: (?P<text>.*))?$")
 _CHAINED = ("The above exception was the direct cause", "During handling of the above exception")
 _OWN = re.compile(r".*/releases/[0-9a-f]{12}/app/(.+)")
 # These only start the application: their line explains nothing.
-_ENTRIES = ("manage.py", "wsgi.py", "asgi.py")
+_ENTRIES = ("manage.py", "wsgi.py", "asgi.py", "bulkhead_entry.py")
 # Gunicorn exits with one of these after a worker's error.
 _SECONDARY = ("HaltServer", "SystemExit", "KeyboardInterrupt")
 
@@ -168,7 +168,9 @@ def _decisive(tracebacks: Iterator[_Raised]) -> _Raised | None:
     one while handling it."""
     chain: list[_Raised] = []
     for exception in tracebacks:
-        if exception.type.rpartition(".")[2] not in _SECONDARY:
+        # If the settings do not load, Django first fails to find the command.
+        is_lookup = exception.type == "KeyError" and "".join(exception.frames[-1:]).endswith("fetch_command")
+        if exception.type.rpartition(".")[2] not in _SECONDARY and not is_lookup:
             chain = [*chain, exception] if exception.chained else [exception]
     own = [exception for exception in chain if exception.place]
     return next(reversed(own or chain), None)

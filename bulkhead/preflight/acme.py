@@ -13,6 +13,7 @@ from bulkhead.preflight.secrets import MAKE_SECRETS
 
 LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 NAME = re.compile(rf"(?=.{{1,240}}$)(\*\.)?({LABEL}\.)*(?![0-9]+$){LABEL}")
+PRIVATE = re.compile(r"[^.]+|.*\.(local|localhost|localdomain|internal|lan|home|corp|arpa)")
 FORMS = {
     "acme_directory_url": (r"https://[A-Za-z0-9.:\[\]-]+(/[!-~]*)?", "a URL that starts with https://"),
     "acme_email": (r"|[^\s@/,]+@[^\s@/,]+", "one email address"),
@@ -75,6 +76,14 @@ def _names(setting: Setting) -> Iterator[Mistake]:
         if not NAME.fullmatch(str(name)):
             hint = "Write it like shop.example.org or *.example.org, and an international name as xn--..."
             yield variable, f"{shown(name)} is not a DNS name in lower case", hint
+        elif PRIVATE.fullmatch(name) and "letsencrypt.org" in (
+            setting("acme_directory_url") or "letsencrypt.org"
+        ):
+            yield (
+                variable,
+                f"Let's Encrypt does not certify the private name {name}",
+                "Use a public DNS name.",
+            )
         elif name.startswith("*") and not setting("acme_dns_provider"):
             yield (
                 variable,

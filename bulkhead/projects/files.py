@@ -17,6 +17,12 @@ from bulkhead.config.private_file import replace_private
 from bulkhead.errors import SettingsError
 from bulkhead.terminal import screen
 
+PROJECT_FILE = f"""\
+# Other versions of Bulkhead refuse to work here.
+version = "{__version__}"
+# Duplicate keys and misspelled names in the inventory are errors, not warnings.
+strict = true
+"""
 SECRETS = "group_vars/all/secrets.yml"
 
 
@@ -48,7 +54,7 @@ def created(root: Path, files: Mapping[str, str]) -> Iterator[None]:
     files = {
         "README.md": (templates / "README.md").read_text(),
         ".gitignore": (templates / "gitignore").read_text(),
-        "bulkhead.toml": f'# Other versions of Bulkhead refuse to work here.\nversion = "{__version__}"\n',
+        "bulkhead.toml": PROJECT_FILE,
         **files,
     }
     require_empty(str(root))  # again, because a prompt may have waited for a long time

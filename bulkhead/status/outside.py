@@ -67,6 +67,11 @@ def public_name(inventory: Inventory, address: str) -> str:
     return str((inventory.variables.get("public_names") or [address])[0])
 
 
+def public_names(inventory: Inventory) -> list[str]:
+    """Every name and address under which clients reach the site, the main one first."""
+    return [*map(str, inventory.variables.get("public_names") or ()), *inventory.public_addresses]
+
+
 def ready_path(inventory: Inventory) -> str:
     return str((inventory.application.get("health") or {}).get("ready") or health.ANY_PAGE)
 

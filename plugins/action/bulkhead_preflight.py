@@ -13,16 +13,19 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from ansible.constants import COLOR_ERROR
+from ansible.constants import COLOR_ERROR, COLOR_WARN
 from ansible.errors import AnsibleActionFail, AnsibleError
 from ansible.plugins.action import ActionBase
 from ansible.plugins.loader import filter_loader
 from ansible.template import Templar
+from ansible.utils.display import Display
 from ansible.vars.hostvars import HostVars
 
 from bulkhead.cluster import recording
+from bulkhead.config import project_file
 from bulkhead.config.ansible_values import is_secret
 from bulkhead.config.environment import Environment, HostVariables, LoadBalancer
+from bulkhead.config.inventory_files import own_files
 from bulkhead.config.places import FILES
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.secrets import NAMES as SECRET_NAMES
@@ -32,6 +35,7 @@ from bulkhead.preflight import play_inputs
 from bulkhead.preflight.check import check
 from bulkhead.preflight.cluster import Cluster
 from bulkhead.preflight.plays import Play, plays_of, read_yaml
+from bulkhead.preflight.typos import typos
 
 try:
     from ansible._internal._datatag._tags import Origin
@@ -98,6 +102,12 @@ def _problems(playbook: Path, task_vars: Mapping[str, Any], templar: Templar) ->
                 evaluator.add(host, specs[role])
     problems = [*check(cluster), *_unwritable(evaluator.hosts)]
     problems = [*evaluator.problems(problems), *problems]
+    files = own_files(Path(source).resolve() for source in task_vars.get("ansible_inventory_sources", ()))
+    for typo in typos(files, NAMES.union(*specs.values())):
+        if project_file.read().get("strict"):
+            problems.append(typo)
+        else:
+            Display().display(f"WARNING: {typo}", color=COLOR_WARN)
     if not problems and (directory := recording.directory()):
         inputs = _inputs([play for play in plays if play.pattern != "localhost"], cluster, evaluator)
         (directory / recording.INPUTS).write_text(json.dumps(inputs))

@@ -19,11 +19,13 @@ OUTPUT_SECONDS = 5
 CHECK_SECONDS = 120
 
 
-def as_application(node: ApplicationHost, release: str, *, staged: bool = True) -> dict[str, Any]:
-    """The subprocess arguments that run a command as the application."""
+def as_application(
+    node: ApplicationHost, release: str, *, staged: bool = True, own: settings.Settings | None = None
+) -> dict[str, Any]:
+    """The subprocess arguments that run a command as the application. `own` replaces its settings."""
     node.require(release)
     tree = node.releases / release
-    files = settings.environments(node, settings.of_release(node, release, staged=staged))
+    files = settings.environments(node, own or settings.of_release(node, release, staged=staged))
     files[settings.DIRECT].pop(settings.LEASE_PASSWORD, None)
     return {
         "env": {
@@ -60,13 +62,29 @@ def run(node: ApplicationHost, arguments: Sequence[str]) -> int:
         raise Refusal(f"{arguments[0]} cannot be run in release {node.current}: {error.strerror}") from None
 
 
-def check(node: ApplicationHost, release: str, entry: str) -> None:
-    """Prints the problems of the settings that this entry point loads (settings_check.py)."""
-    program = Path(__file__).with_name("settings_check.py").read_text()
+def check_program(request: Mapping[str, Any]) -> str:
+    """Python that runs node/app_check. It unloads the package, because the application may have its own."""
+    return (
+        f"import sys\nsys.path.insert(0, {str(Path(__file__).parents[3])!r})\n"
+        "from bulkhead.node.app_check.run import main\n"
+        f"del sys.path[0], sys.modules['bulkhead']\nmain(sys.argv[1], {request!r})\n"
+    )
+
+
+def check(node: ApplicationHost, release: str, entry: str, request: Mapping[str, Any] | None = None) -> None:
+    """Prints the problems of the settings that this entry point loads.
+
+    `request` has the `settings` to try and the facts of the `cluster`. Without it, only the basic rules run.
+    """
+    own = request["settings"] if request else None
+    if request and own:
+        program = check_program({"cluster": request["cluster"], "secrets": list(own["secrets"])})
+    else:
+        program = Path(__file__).with_name("settings_check.py").read_text()
     try:
         result = subprocess.run(
             ["python", "-", entry],
-            **as_application(node, release),
+            **as_application(node, release, own=own),
             input=program.encode(),
             timeout=CHECK_SECONDS,
             check=False,

@@ -9,7 +9,7 @@ that runs. Background work can be drained: then no boot, converge or deploy star
 
     release receive --id ID --sha256 DIGEST --archive FILE    check and unpack
     release configure ID < SETTINGS                           stage the settings for ID's next switch
-    release check ID MODULE:APPLICATION                       list the problems of ID's Django settings
+    release check ID MODULE:APPLICATION [< REQUEST]           list the problems of ID's Django settings
     release migrate ID                                        run the application's migrations once
     release after ID COMMAND                                  run a post-deploy command
     release start ID                                          start ID beside the serving release
@@ -180,7 +180,8 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
         case "settings":
             settings.discard_staged(node)
         case "check":
-            check(node, args.id, args.entry)
+            request = "" if sys.stdin.isatty() else sys.stdin.read()
+            check(node, args.id, args.entry, json.loads(request or "null"))
         case "migrate":
             migrate(node, args.id)
         case "after":

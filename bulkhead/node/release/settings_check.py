@@ -1,7 +1,8 @@
 """Loads a release's WSGI or ASGI module as its servers do, and checks Django's real settings.
 
 The release's own Python runs this, in the application's directory. It prints a JSON list of problems, each
-with `check`, `setting` and `message`, and never a value.
+with `check`, `setting` and `message`, and never a value. node/app_check adds the rules that need to know
+the cluster.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import os
 import re
 import sys
 import traceback
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -167,7 +168,7 @@ def overlay(module: str) -> Iterator[Problem]:
 def uploads(values: Mapping[str, Any]) -> Iterator[Problem]:
     backend = values.get("STORAGES", {}).get("default", {}).get("BACKEND", "FileSystemStorage")
     if "UPLOADS_S3_OPTIONS" in GIVEN and backend.endswith("FileSystemStorage"):
-        yield "uploads", "STORAGES.default", "uploads go to the host's disk, although uploads_s3 is set"
+        yield "uploads", "STORAGES.default", "uploads go to the host's disk, although there is a bucket"
 
 
 def problems(settings: Any) -> Iterator[Problem]:
@@ -198,14 +199,21 @@ def load(entry: str) -> Any:
 
 
 def main(entry: str) -> None:
+    def report() -> object:
+        settings = load(entry)
+        rows = problems(settings) if settings is not None else ()
+        return [dict(zip(("check", "setting", "message"), row, strict=True)) for row in rows]
+
+    print_and_exit(report)
+
+
+def print_and_exit(report: Callable[[], object]) -> None:
     # The application's own output must not mix with the result.
     result = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)
     code = 1
     try:
-        settings = load(entry)
-        rows = problems(settings) if settings is not None else ()
-        json.dump([dict(zip(("check", "setting", "message"), row, strict=True)) for row in rows], result)
+        json.dump(report(), result)
         result.flush()
         code = 0
     except BaseException:

@@ -10,9 +10,9 @@ import sys
 from bulkhead.cluster.connections import Connections, cluster, ssh_settings
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.places import project
-from bulkhead.errors import Error, HostError, SettingsError
+from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.manifest import PROGRAM
-from bulkhead.operations.tiers.application.facts import application_hosts, listing
+from bulkhead.operations.tiers.application.facts import application_hosts, first_in_service
 
 
 def operate(command: str, name: str | None = None) -> int:
@@ -46,15 +46,5 @@ def _host(inventory: Inventory, connections: Connections, name: str | None) -> H
     hosts = {host.name: host for host in (*workers, *servers)}
     if name is not None and name not in hosts:
         raise SettingsError(f"{name} does not run the application.", hint=f"Use one of: {', '.join(hosts)}.")
-    errors: list[Error] = []
-    for host in [hosts[name]] if name else hosts.values():
-        try:
-            if listing(connections, host).get("behind"):
-                raise HostError(host.name, "it has missed a deploy.", hint="Run: bulkhead status")
-        except HostError as error:
-            errors.append(error)
-        else:
-            for skipped in errors:
-                print(f"Left out {skipped.message}", file=sys.stderr)
-            return host
-    raise errors[0]
+    candidates = [hosts[name]] if name else hosts.values()
+    return first_in_service(connections, candidates, lambda line: print(line, file=sys.stderr))[0]

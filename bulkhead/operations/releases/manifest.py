@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
@@ -44,6 +44,7 @@ class Manifest:
     packages: str = ""
     head_bytes: int = 0
     head_sha256: str = ""
+    migration_risks: Mapping[str, Sequence[str]] | None = None  # by file
 
 
 @dataclass(frozen=True)

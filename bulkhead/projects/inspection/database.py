@@ -53,6 +53,13 @@ def decide(settings: Settings, description: Description) -> None:
     age = "0" if "asgi" in description.application else '0 if _options.get("pool") else 300'
     description.state(_DATABASE.format(engine=engine, age=age))
     _aliases(settings, description)
+    engines = {
+        text for text in settings.texts("DATABASES") if re.fullmatch(r"[\w.]*(backend|mysql)[\w.]*\b", text)
+    }
+    if not re.search("postg", " ".join(engines)) and (
+        others := sorted(engine for engine in engines if "lite" not in engine)
+    ):
+        description.remark(f"The overlay replaces the database engine {', '.join(others)} with PostgreSQL.")
     if not any("DATABASE_STANDBY_PORT" in ast.unparse(statement.value) for statement in settings.statements):
         description.application["hold_reads"] = Line(True, "during a database failover")
     for statement in settings.current("DATABASES"):

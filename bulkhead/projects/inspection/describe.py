@@ -10,6 +10,7 @@ from pathlib import Path, PurePosixPath
 from bulkhead.config.extensions import is_known
 from bulkhead.preflight.names import is_reserved
 from bulkhead.projects.inspection import (
+    chores,
     database,
     files,
     frontends,
@@ -20,7 +21,16 @@ from bulkhead.projects.inspection import (
 )
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.files import UPLOADS, VOLUMES, VOLUMES_TEXT
-from bulkhead.projects.inspection.layout import Layout, entry, find, lacking, settings_module
+from bulkhead.projects.inspection.layout import (
+    ASIDE,
+    Layout,
+    entry,
+    find,
+    is_development,
+    lacking,
+    settings_candidates,
+    settings_module,
+)
 from bulkhead.projects.inspection.settings import Settings
 from bulkhead.projects.inspection.tree import Tree
 
@@ -62,9 +72,10 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
         settings = Settings(layout, module)
     if layout.base != PurePosixPath("."):
         description.application["directory"] = Line(str(layout.base))
+    _explain_module(settings, module, description)
     packages.decide(layout, description)
     _entries(layout, settings, description)
-    description.application["checks"] = Line({"strict": True})
+    description.application["checks"] = Line({"strict": True, "version": 2})
     description.settings["DJANGO_SETTINGS_MODULE"] = Line(overlay.MODULE)
     if settings.configuration:
         description.settings["DJANGO_CONFIGURATION"] = Line(settings.configuration)
@@ -74,6 +85,7 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
         *(variables.debug, variables.secret_key, variables.hosts, database.decide),
         *(files.static, files.uploads, files.writable, services.decide, variables.services),
         *(variables.keys, variables.site, variables.required, variables.refusals, frontends.decide, _build),
+        *(chores.decide, variables.traced),
     ):
         decide(settings, description)
     if extensions := _extensions(layout, settings):
@@ -81,6 +93,26 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
     _unread(settings, module, description)
     overlay.decide(layout, module or "settings", description)
     return description
+
+
+def _explain_module(settings: Settings, module: str, description: Description) -> None:
+    layout = settings.layout
+    if not (candidates := settings_candidates(layout)):
+        return
+    others = ", ".join(f"{name} ({reason})" for name, reason in candidates.items() if name != module)
+    choice = f" Other candidates: {others}. To use one, change the overlay's import." * bool(others)
+    description.remark(f"The settings are {module}, because {candidates.get(module)}.{choice}")
+    if is_development(module) and not module.endswith("base"):
+        description.remark("These look like DEVELOPMENT settings. Read them, and run: bulkhead app.check")
+    if not settings.current("INSTALLED_APPS"):
+        description.remark(
+            f"No INSTALLED_APPS was found in {module}, so this description may lack most fields."
+        )
+    for script in layout.tree.below(PurePosixPath(), "manage.py"):
+        if script.parent != layout.home and not ASIDE & {*script.parts}:
+            description.remark(
+                f"There is another project. To describe that one, add: --directory {script.parent}"
+            )
 
 
 def _unread(settings: Settings, module: str, description: Description) -> None:
@@ -131,6 +163,8 @@ def _build(settings: Settings, description: Description) -> None:
         description.application["build"] = Line([[*layout.manage, *step] for step in steps])
     images = "\n".join(layout.images()).replace("\\\n", " ")
     for line in re.findall(r"^\s*RUN .*", images, re.MULTILINE):
+        if chores.CRON.search(line):
+            continue
         for tool in re.findall(r"\b(?:npx|node) [^&;]*", line):
             description.remark(f"The container image runs `{tool.strip()}`. Add it to `build` if needed.")
         for task in re.findall(r"manage\.py ([\w-]+)", line):

@@ -31,6 +31,7 @@ class Description:
     files: dict[str, str] = field(default_factory=dict)  # of the operator's project, by path
     managed: dict[str, str] = field(default_factory=dict)  # Python for the settings that Bulkhead overrides
     packages: set[str] = field(default_factory=set)  # the project's
+    traced: set[str] = field(default_factory=set)  # managed settings that must be replaced while they load
 
     def state(self, statement: str) -> bool:
         """Adds a statement to the overlay, unless the overlay is closed."""

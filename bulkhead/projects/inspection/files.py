@@ -51,6 +51,10 @@ if "UPLOADS_S3_OPTIONS" in os.environ:  # the environment has an object store or
         },
     }
 """
+_LOCAL_STATIC = """\
+if globals().get("STORAGES", {}).get("staticfiles", {}).get("BACKEND", "").startswith("storages."):
+    STORAGES["staticfiles"] = {"BACKEND": "django.contrib.staticfiles.storage.StaticFilesStorage"}
+"""
 # Libraries for protected downloads: their directory, their setting for X-Accel-Redirect, and its default.
 _PROTECTED = (
     ("SENDFILE_ROOT", "SENDFILE_URL", "/protected/"),
@@ -75,6 +79,8 @@ def static(settings: Settings, description: Description) -> None:
     if isinstance(configured, str) and "//" in configured:
         description.remark(f"The cluster serves the static files at {url} instead of {configured}.")
     description.managed["STATIC_URL"] = f'"{url}"'
+    if any(text.startswith("storages.") for text in settings.texts("STORAGES")):
+        description.state(_LOCAL_STATIC)
     description.application["static"] = Line({"url": url, "directory": str(path)})
 
 
@@ -110,9 +116,11 @@ def uploads(settings: Settings, description: Description) -> None:
     description.files[overlay.path_of(layout, STORAGE.stem)] = STORAGE.read_text()
     description.state(_BUCKET)
     description.files[VOLUMES] = VOLUMES_TEXT
-    if url := _url(settings.value("MEDIA_URL"), ""):
+    urls = (settings.value("MEDIA_URL"), *sorted(settings.texts("MEDIA_URL")))
+    if url := next(filter(None, (_url(text, "") for text in urls)), ""):
         description.remark(
-            f"Uploads are private: only the project's views can serve them. To let ANYBODY read all of them, "
+            f"Uploads are private: only the project's views and signed links serve them. "
+            "To let ANYBODY read all of them, "
             f"add `url: {url}` to `media`."
         )
 

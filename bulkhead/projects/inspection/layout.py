@@ -17,6 +17,11 @@ ASIDE = {"tests", "test", "docs", "doc", "documentation", "examples", "example",
 LOCKED = ("uv.lock", "poetry.lock", "requirements.txt", "pyproject.toml")
 PRODUCTION = ("production", "prod", "live", "deploy", "deployment")
 DEVELOPMENT = {"dev", "develop", "development", "local", "test", "tests", "testing", "ci", "debug", "base"}
+_PLATFORMS = ("docker", "heroku", "server")
+_MODULE = re.compile(
+    r"""(?:ENV DJANGO_SETTINGS_MODULE |DJANGO_SETTINGS_MODULE["'\]\s]*[=:,])"""
+    r"""\s*["']?([A-Za-z_]\w*(?:\.\w+)*)"""
+)
 # Files that start the application on other platforms.
 _START_FILES = ("Procfile", "Dockerfile*", "*.sh", "*.ini", "*.yml", "*.yaml", "*.service")
 
@@ -62,10 +67,13 @@ class Layout:
             yield from map(self.tree.text, self.tree.below(HERE, pattern))
 
     def start_files(self) -> Iterator[str]:
+        return map(self.tree.text, self.start_paths())
+
+    def start_paths(self) -> Iterator[PurePosixPath]:
         for pattern in _START_FILES:
             for path in self.tree.below(HERE, pattern):
                 if len(path.parts) <= 5 and not ASIDE & {*path.parts}:
-                    yield self.tree.text(path)
+                    yield path
 
 
 def find(tree: Tree, directory: str | None) -> Layout:
@@ -101,23 +109,37 @@ def lists(tree: Tree, base: PurePosixPath) -> list[str]:
 
 def settings_module(layout: Layout) -> str:
     """Returns the production settings module, as far as the files show it; empty if there is none."""
-    named = [name for name in dict.fromkeys(_named(layout)) if layout.tree.find(name, layout.bases)]
-    if not named:
-        paths = [
-            path for name in ("settings.py", "settings/*.py") for path in layout.tree.below(layout.base, name)
-        ]
-        paths = [
-            path for path in paths if not ASIDE & {*path.parts} and "INSTALLED_APPS" in layout.tree.text(path)
-        ]
-        named = [name for path in paths if (name := layout.module_of(path))]
+    return next(iter(settings_candidates(layout)), "")
+
+
+def settings_candidates(layout: Layout) -> dict[str, str]:
+    """Settings modules with the reason for each, the most likely one for production first."""
+    tree = layout.tree
+    named: dict[str, str] = {}
+    for name, path in _named(layout):
+        if tree.find(name, layout.bases):
+            named.setdefault(name, f"{path} names it")
+    for pattern in () if named else ("settings.py", "settings/*.py"):
+        for path in tree.below(layout.base, pattern):
+            if not ASIDE & {*path.parts} and "INSTALLED_APPS" in tree.text(path) and layout.module_of(path):
+                named[layout.module_of(path)] = "it has INSTALLED_APPS"
+    candidates = dict(named)
     for name in named:
         parent, _, last = name.rpartition(".")
-        beside = parent if last in DEVELOPMENT else name
-        for production in PRODUCTION:
-            if layout.tree.find(f"{beside}.{production}", layout.bases):
-                return f"{beside}.{production}"
-    ordinary = [name for name in named if name.rpartition(".")[2] not in DEVELOPMENT]
-    return next(iter([*ordinary, *named]), "")
+        package = parent if last in DEVELOPMENT else name
+        for module in (f"{package}.{suffix}" for suffix in (*PRODUCTION, *_PLATFORMS)):
+            if tree.find(module, layout.bases):
+                candidates.setdefault(module, "its name suggests production")
+
+    def rank(name: str) -> tuple[bool, ...]:
+        is_package = any(other.startswith(f"{name}.") for other in candidates)
+        return name.rpartition(".")[2] not in PRODUCTION, is_development(name), is_package
+
+    return {name: candidates[name] for name in sorted(candidates, key=rank)}
+
+
+def is_development(module: str) -> bool:
+    return not DEVELOPMENT.isdisjoint(module.rpartition(".")[2].split("_"))
 
 
 def lacking(layout: Layout, module: str) -> str:
@@ -133,12 +155,15 @@ def lacking(layout: Layout, module: str) -> str:
     return ""
 
 
-def _named(layout: Layout) -> Iterator[str]:
-    """Yields the values of DJANGO_SETTINGS_MODULE. wsgi.py and asgi.py come first: production uses them."""
-    entries = [path for name in ("wsgi.py", "asgi.py") for path in layout.tree.below(layout.base, name)]
-    texts = [layout.tree.text(path) for path in (*entries, layout.home / "manage.py")]
-    for text in (*texts, *layout.start_files()):
-        yield from re.findall(r"DJANGO_SETTINGS_MODULE[\"']?[=:,\]\s]+[\"']?([A-Za-z_]\w*(?:\.\w+)*)", text)
+def _named(layout: Layout) -> Iterator[tuple[str, PurePosixPath]]:
+    """Values of DJANGO_SETTINGS_MODULE, with their files. An image's ENV wins over the default in wsgi.py."""
+    tree = layout.tree
+    entries = [path for name in ("wsgi.py", "asgi.py") for path in tree.below(layout.base, name)]
+    others = [path for path in layout.start_paths() if not any(part.startswith(".") for part in path.parts)]
+    images = [path for path in others if path.name == "Dockerfile" and DEVELOPMENT.isdisjoint(path.parts)]
+    for path in (*images, *entries, layout.home / "manage.py", *others):
+        text = re.sub(r"(?m)^\s*(#|RUN ).*", "", tree.text(path).replace("\\\n", " "))
+        yield from ((name, path) for name in _MODULE.findall(text))
 
 
 def entry(layout: Layout, kind: str) -> str:

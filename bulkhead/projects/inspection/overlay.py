@@ -6,6 +6,7 @@ from __future__ import annotations
 import re
 from pathlib import PurePosixPath
 
+from bulkhead.config.places import FILES
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.layout import Layout
 
@@ -19,52 +20,12 @@ _EARLY = re.compile(
     r"^(?![\s#])(?!.*lambda).*(\bsettings\.[A-Z]|django\.setup\(|getattr\(settings)", re.MULTILINE
 )
 
-_SETTINGS = '''\
-"""Production settings: the project's own, then those of the cluster. Add your changes at the end."""
-
-import logging
-import os
-import pathlib
-import re
-import sys
-
-_ROOT = os.path.dirname(os.path.abspath(__file__))
-_MANAGED = {{
-{managed}}}
-
-
-class _Off(str):
-    """False, for settings that read DEBUG as text and convert it in a later line."""
-
-    def __bool__(self):
-        return False
-
-
-def _override(frame, _event, _argument):
-    """Replaces a managed setting as soon as the project assigns it, so that derived ones are right too."""
-    file, names = frame.f_code.co_filename, frame.f_locals
-    is_settings = file.startswith(_ROOT) and re.search({files}, file[len(_ROOT) :])
-    is_function = frame.f_code.co_flags & 1
-    if not is_settings or is_function or type(names) is not dict:
-        return None
-    for name in _MANAGED.keys() & names.keys():
-        if name == "DEBUG" and isinstance(names[name], str):
-            names[name] = _Off("0")
-        elif isinstance(names[name], pathlib.PurePath):
-            names[name] = pathlib.Path(_MANAGED[name])
-        elif names[name] is not logging.DEBUG:
-            names[name] = _MANAGED[name]
-    return _override
-
-
-{before}sys.settrace(_override)
-try:
-    from {module} import *
-finally:
-    sys.settrace(None)
-globals().update(_MANAGED)
-
-{after}'''
+OVERRIDES = FILES / "templates/bulkhead_overrides.py"
+_HEADER = (
+    '"""Production settings: the project\'s own, then those of the cluster. Add your changes at the end."""'
+)
+_ROOT = "_ROOT = os.path.dirname(os.path.abspath(__file__))"
+_COOKIES = "SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = True"
 
 # Its importer turns the class into the module's variables, and then looks for the class here too.
 _CONFIGURATIONS_BEFORE = """\
@@ -119,14 +80,18 @@ def _write_settings(layout: Layout, module: str, description: Description) -> No
     if configuration := description.settings.get("DJANGO_CONFIGURATION"):
         before = [*before, _CONFIGURATIONS_BEFORE.format(module=module)]
         after = [_CONFIGURATIONS_AFTER.format(name=configuration.value), *after]
-    names = dict.fromkeys(["settings", "conf", module.rpartition(".")[2]])
-    text = _SETTINGS.format(
-        managed="".join(f'    "{name}": {value},\n' for name, value in description.managed.items()),
-        files=f'"{"|".join(names)}"',
-        before="".join(f"{statement}\n\n" for statement in before),
-        module=module,
-        after="".join(f"{statement}\n" for statement in after),
-    )
+    managed, load = description.managed, f"from {module} import *"
+    if traced := [name for name in managed if name in description.traced]:
+        description.files[path_of(layout, OVERRIDES.stem)] = OVERRIDES.read_text()
+        before = [f"from {OVERRIDES.stem} import overriding", *before]
+        arguments = "".join(f"    {name}={managed[name]},\n" for name in traced)
+        load = (
+            f"# The project derives other settings from these.\nwith overriding(\n{arguments}):\n    {load}"
+        )
+    assignments = "\n".join([*(f"{name} = {value}" for name, value in managed.items()), _COOKIES])
+    imports = "import os" + "\nimport re" * any("re.search" in statement for statement in after)
+    root = [_ROOT] * ("(_ROOT" in assignments)
+    text = "\n\n".join([_HEADER, imports, *before, *root, load, assignments, "\n".join(after)])
     description.application["overlay"] = Line(DIRECTORY)
     description.files[path_of(layout, MODULE)] = text.rstrip() + "\n"
 

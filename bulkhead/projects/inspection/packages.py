@@ -66,6 +66,9 @@ def _listed(layout: Layout, python: str, description: Description) -> str:
             description.application["requirements"] = Line(relative, "a guess" if is_guess else "")
         return text
     export = "pipenv requirements" if folder / "Pipfile.lock" in tree.files else "pip freeze"
+    if table := re.search(r"(?ms)^\[dependency-groups\](.*?)(^\[|\Z)", tree.text(folder / "pyproject.toml")):
+        groups = re.findall(r"(?m)^([\w-]+) *=", table[1])
+        export = f"uv pip compile --group {'|'.join(groups)}"
     note = f"no file lists the packages: {export} > requirements.txt"
     description.application["requirements"] = Line("requirements.txt", note, is_open=True)
     return ""

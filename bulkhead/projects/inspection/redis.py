@@ -11,7 +11,6 @@ from bulkhead.projects.inspection.settings import Settings
 
 CACHE, JOBS = "CACHE_URL", "JOB_QUEUE_URL"
 _URL = re.compile(r".*(REDIS|VALKEY|CACHE|CELERY_BACKEND|RESULT_BACKEND)(_?(URL|URI|LOCATION|DSN))?")
-_LOCAL = re.compile(r"rediss?://[^/]*(localhost|127\.0\.0\.1|redis|valkey)\b")
 _BROKERS = ("CELERY_BROKER_URL", "BROKER_URL")
 _RESULTS = "CELERY_RESULT_BACKEND"
 
@@ -20,9 +19,10 @@ _USES = {
     "CACHES": (
         CACHE,
         """\
-for _cache in globals().get("CACHES", {}).values():
+for _alias, _cache in globals().get("CACHES", {}).items():
     if re.search("redis|valkey", _cache["BACKEND"], re.IGNORECASE):
         _cache["LOCATION"] = os.environ["CACHE_URL"]
+        _cache.setdefault("KEY_PREFIX", _alias)  # they share one database
         for _name in ("PASSWORD", "USERNAME", "DB", "CONNECTION_POOL_KWARGS", "password", "username", "db"):
             _cache.get("OPTIONS", {}).pop(_name, None)""",
     ),
@@ -66,7 +66,6 @@ def decide(settings: Settings, description: Description) -> None:
                 description.aliases.setdefault(variable.name, Line(url))
     if "celery" in description.application:
         _broker(settings, description)
-    _others(settings, {*used, *_BROKERS}, description)
 
 
 def _provide(url: str, description: Description) -> None:
@@ -120,19 +119,3 @@ def _broker(settings: Settings, description: Description) -> None:
             "    globals().pop(_name, None)\n"
             '    globals().pop(f"CELERY_{_name}", None)\n'
         )
-
-
-def _others(settings: Settings, handled: set[str], description: Description) -> None:
-    """Reports every other setting with the URL of a local Redis, unless it only feeds the handled ones."""
-    inputs = {part.statement.name for name in handled for part in settings.parts_of(name)}
-    for name in settings.names:
-        variable = settings.direct(ast.Name(name))
-        if name in handled | inputs or (variable and variable.name in description.names()):
-            continue
-        if any(_LOCAL.match(text) for text in settings.texts(name)):
-            description.remark(
-                f"{name} names a Redis that the cluster does not have. Set it in the overlay, from CACHE_URL "
-                "(`cache: true`) or JOB_QUEUE_URL (`job_queue: true`)."
-            )
-    if any("memcache" in text.lower() for text in settings.texts("CACHES")):
-        description.remark("The cluster has no Memcached. Set CACHES in the overlay (docs/caches.md).")

@@ -17,6 +17,7 @@ _ADDING = {"append", "extend", "insert", "update", "setdefault"}
 _DEVELOPMENT = re.compile(
     r"(\w+\.)?(IS_)?(DEBUG|DEV|DEVELOPMENT|LOCAL|TEST|TESTING)|.*\bsys\.argv.*", re.DOTALL
 )
+_DYNAMIC = re.compile(r"\b(exec|import_module|__import__|include|globals|locals)\(")
 _MOST_MODULES = 100
 _DEEPEST = 30
 
@@ -54,7 +55,7 @@ class Settings:
         self._by_name: dict[tuple[str, str], list[Statement]] = defaultdict(list)  # by scope and name
         self._by_scope: dict[str, list[Statement]] = defaultdict(list)
         self._reader = Reader()
-        self._modules: set[str] = set()
+        self._modules: set[PurePosixPath] = set()
         self._file = PurePosixPath()
         self._scope = ""
         self._module(module)
@@ -62,10 +63,12 @@ class Settings:
     # Reading the modules, in execution order.
 
     def _module(self, name: str) -> None:
-        path = self.layout.tree.find(name, self.layout.bases)
-        if path is None or name in self._modules or len(self._modules) >= _MOST_MODULES:
+        self._load(self.layout.tree.find(name, self.layout.bases))
+
+    def _load(self, path: PurePosixPath | None) -> None:
+        if path is None or path in self._modules or len(self._modules) >= _MOST_MODULES:
             return
-        self._modules.add(name)
+        self._modules.add(path)
         outer, self._file = self._file, path
         body = self.layout.tree.module(path).body
         classes = {node.name: node for node in body if isinstance(node, ast.ClassDef)}
@@ -113,7 +116,7 @@ class Settings:
                     self._assign(target, value, tests, adds=True)
                 case ast.Expr(value=ast.Call(func=ast.Name("include"), args=files)):  # django-split-settings
                     for path in self._included(files):
-                        self._module(self.layout.module_of(path))
+                        self._load(path)
                 case ast.Expr(value=value) | ast.Return(value=ast.expr() as value) | ast.Assert(test=value):
                     self._note("", value, tests)
                 case ast.Raise() if tests and tests[0].outcome and not self._scope:
@@ -203,6 +206,18 @@ class Settings:
     def names(self) -> list[str]:
         """The names of all settings."""
         return [name for scope, name in self._by_name if not scope and name.isupper() and self.current(name)]
+
+    def may_use(self, name: str) -> bool:
+        """Whether the settings read this one. True also if they load code that this analysis cannot see."""
+        tree = self.layout.tree
+        if tree.unparsed or any(_DYNAMIC.search(tree.text(path)) for path in self._modules):
+            return True
+        nodes = (node for path in self._modules for node in ast.walk(tree.module(path)))
+        return any(
+            isinstance(node.ctx, ast.Load) and name == (node.id if isinstance(node, ast.Name) else node.attr)
+            for node in nodes
+            if isinstance(node, ast.Name | ast.Attribute)
+        )
 
     def has_app(self, name: str) -> bool:
         """Also true if the app is only named in a file that cannot be parsed."""

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import ast
+import codecs
+import fnmatch
 import os
 import re
+import subprocess
 import warnings
 from collections.abc import Iterator, Sequence
 from functools import cache
@@ -26,15 +29,27 @@ class Tree:
     def __init__(self, root: Path) -> None:
         self.root = root.resolve()
         self.files = frozenset(self._walk())
+        self._by_name: dict[str, list[PurePosixPath]] = {}
+        for path in self.files:
+            self._by_name.setdefault(path.name, []).append(path)
         self.text = cache(self._text)
         self.module = cache(self._module)
         self.unparsed: dict[PurePosixPath, int] = {}  # with the line of the first error
 
     def _walk(self) -> Iterator[PurePosixPath]:
+        ignored = self._ignored()
         for directory, names, files in os.walk(self.root):
-            names[:] = [name for name in names if name not in SKIPPED]
             here = PurePosixPath(Path(directory).relative_to(self.root).as_posix())
-            yield from (here / name for name in files)
+            names[:] = [name for name in names if name not in SKIPPED and here / name not in ignored]
+            yield from (path for name in files if (path := here / name) not in ignored)
+
+    def _ignored(self) -> set[PurePosixPath]:
+        """What Git ignores is not deployed, so it must not shape the description."""
+        if not (self.root / ".git").exists():
+            return set()
+        command = ["git", "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"]
+        output = subprocess.run(command, cwd=self.root, capture_output=True, check=False).stdout
+        return set(map(PurePosixPath, os.fsdecode(output).split("\0")))
 
     def _text(self, path: PurePosixPath) -> str:
         """The file's text, or nothing if it cannot be read."""
@@ -42,11 +57,11 @@ class Tree:
         try:
             if path not in self.files or not full.resolve().is_relative_to(self.root) or not full.is_file():
                 return ""
-            return (
-                ""
-                if full.stat().st_size > LARGEST_BYTES
-                else full.read_text(encoding="utf-8-sig", errors="replace")
+            content = b"" if full.stat().st_size > LARGEST_BYTES else full.read_bytes()
+            encoding = (
+                "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
             )
+            return re.sub("\r\n?", "\n", content.decode(encoding, errors="replace"))
         except OSError:
             return ""
 
@@ -74,5 +89,7 @@ class Tree:
 
     def below(self, directory: PurePosixPath, pattern: str) -> list[PurePosixPath]:
         """Files that match the pattern, the nearest to the directory first."""
-        matches = [path for path in self.files if path.is_relative_to(directory) and path.match(pattern)]
+        names = fnmatch.filter(self._by_name, pattern.rpartition("/")[2])  # a source may have many uploads
+        paths = (path for name in names for path in self._by_name[name])
+        matches = [path for path in paths if path.is_relative_to(directory) and path.match(pattern)]
         return sorted(matches, key=lambda path: (len(path.parts), path))

@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator
 
 from bulkhead.config.ansible_values import is_secret
 from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.node.app_check.addresses import SITE_SETTING
+from bulkhead.node.app_check.variables import DEVELOPMENT, STAGE, SWITCH
 from bulkhead.node.release.settings_check import is_own_key
 from bulkhead.projects.inspection import redis
 from bulkhead.projects.inspection.description import Description, Line
@@ -25,6 +27,10 @@ _FIRST = "{{ public_hosts | first }}"
 _HOSTS = "{{ public_hosts | join(',') }}"
 _JSON_HOSTS = '["{{ public_hosts | join(\'", "\') }}"]'
 _EMPTY = {"int": "0", "float": "0", "bool": "False", "json": "{}"}
+# Expressions that read the text "False" as False.
+_BOOLEAN = re.compile(
+    r"(?i)(?!not |bool\()([\w.]*bool\w*\(.*\)|.*cast=bool.*\)|.* == '(true|1)'|.* in [(\[{].*'true'.*)"
+)
 _RANDOM = "random, unless you put a value into secrets.yml"
 
 
@@ -41,10 +47,29 @@ def secret_key(settings: Settings, description: Description) -> None:
 
 
 def debug(settings: Settings, description: Description) -> None:
+    """Prefers the project's own variables, which often decide more than DEBUG."""
+    for variable in (*_unconditional(settings), *settings.variables("DEBUG")):
+        if STAGE.fullmatch(variable.name) and DEVELOPMENT.fullmatch(str(variable.default)):
+            description.settings[variable.name] = Line(
+                "production", f"a guess; its default is {variable.default}"
+            )
+    variables, assignments = settings.variables("DEBUG"), settings.current("DEBUG")
+    is_parsed = len(assignments) == 1 and _BOOLEAN.fullmatch(ast.unparse(assignments[0].value))
+    if is_parsed and len(variables) == 1 and SWITCH.fullmatch(variables[0].name):
+        description.settings[variables[0].name] = Line("False")  # the deploy checks the result
+        return
     description.managed["DEBUG"] = "False"
-    for variable in settings.variables("DEBUG"):
+    for variable in variables:
         if variable.is_required:
             description.settings[variable.name] = Line("0")
+
+
+def traced(settings: Settings, description: Description) -> None:
+    """Finds the managed settings that others depend on, and that no variable of the project sets."""
+    for name, value in description.managed.items():
+        variable = settings.direct(ast.Name(name)) if len(settings.current(name)) == 1 else None
+        if settings.may_use(name) and not (variable and value == f'os.environ["{variable.name}"]'):
+            description.traced.add(name)
 
 
 def hosts(settings: Settings, description: Description) -> None:
@@ -60,8 +85,15 @@ def hosts(settings: Settings, description: Description) -> None:
 
 def _hosts(variable: Variable, text: str) -> str:
     """The public names as the project reads them, because it may derive other settings from them."""
-    if variable.name.endswith(("URL", "URI")):
-        return f"https://{_FIRST}"
+    default = variable.default if isinstance(variable.default, str) else ""
+    if variable.name.endswith(("URL", "URI")) or "://" in default:
+        return f"https://{_FIRST}" + "/" * default.endswith("/")
+    if (
+        variable.name.endswith(("DOMAIN", "NAME"))
+        and variable.kind not in ("json", "list")
+        and "[" not in default
+    ):
+        return _FIRST
     if re.search("json|literal_eval", text) or variable.kind == "json":
         return _JSON_HOSTS
     if re.search(r"split\((['\"] ['\"])?\)", text):
@@ -125,7 +157,9 @@ def _provide(variables: Iterable[Variable], description: Description) -> None:
             description.aliases[name] = Line(known[0])
         elif is_secret(name):
             description.secrets[name] = Line(None, _RANDOM)
-        elif name.endswith("HOSTS"):
+        elif name.endswith("TRUSTED_ORIGINS") and variable.kind != "json":
+            description.varying[name] = Line(f"https://{_FIRST}")
+        elif name.endswith("HOSTS") or SITE_SETTING.fullmatch(name):
             description.varying[name] = Line(_hosts(variable, ""))
         else:
             description.settings[name] = Line(_EMPTY.get(variable.kind, ""), "the settings need a value")

@@ -84,6 +84,7 @@ class Environment:
         if self.domains:
             yield f"public_names: {layout.inline(list(self.domains))}"
             yield "acme_enabled: true  # certificates from Let's Encrypt; this accepts its terms of service"
+            yield "haproxy_hsts_seconds: 300  # browsers insist on HTTPS; raise it to 31536000 later"
         if self.monitors:
             receivers = {RECEIVER: dict(self.receiver)} if self.receiver else {}
             yield f"monitor_receivers: {layout.inline(receivers)}  # who gets the alerts (docs/monitoring.md)"

@@ -10,6 +10,8 @@ import sys
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
+import idna
+
 from bulkhead.config.backups import UploadsBucket
 from bulkhead.config.environment import SshAddress
 from bulkhead.config.inventory import Host
@@ -70,7 +72,7 @@ def domains(option: str) -> list[str]:
 
 def _domain(domain: str) -> str:
     with contextlib.suppress(UnicodeError):
-        name = domain.strip().removesuffix(".").encode("idna").decode().lower()
+        name = idna.encode(domain.strip().removesuffix("."), uts46=True).decode()
         if _DOMAIN.fullmatch(name):
             return name
     raise SettingsError(

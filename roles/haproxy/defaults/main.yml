@@ -34,6 +34,9 @@ haproxy_rabbitmq_port: 5671
 haproxy_valkey_servers: []
 haproxy_valkey_port: 6379
 
+# Off, because browsers remember it, and then refuse a certificate that they do not trust. `bulkhead new` sets it.
+haproxy_hsts_seconds: 0
+
 # The object store's front end needs members. Browsers reach it only if the application's uploads are there.
 haproxy_uploads_servers: []
 haproxy_uploads: {}

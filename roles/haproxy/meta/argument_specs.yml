@@ -225,6 +225,10 @@ argument_specs:
         type: int
         default: 6379
         description: Port of Valkey with TLS, on the internal addresses and the members.
+      haproxy_hsts_seconds:
+        type: int
+        default: 0
+        description: Time for which browsers use only HTTPS, unless the application sends its own HSTS header.
       haproxy_uploads_servers:
         type: list
         elements: dict

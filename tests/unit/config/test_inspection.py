@@ -83,13 +83,13 @@ def test_a_new_project_gets_settings_for_a_cluster(tmp_path: Path) -> None:
         "wsgi": "shop.wsgi:application",
         "environment": {"DJANGO_SETTINGS_MODULE": "bulkhead_settings"},
         "secrets": ["SECRET_KEY"],
-        "checks": {"strict": True},
+        "checks": {"strict": True, "version": 2},
         "build": [["python", "manage.py", "collectstatic", "--noinput"]],
         "migrate": ["python", "manage.py", "migrate", "--noinput"],
         "static": {"url": "/static/", "directory": "staticfiles"},
+        "hold_reads": True,
     }
     assert varying == {"ALLOWED_HOSTS": HOSTS}
-    assert "# " not in text
     manual = (ROOT / "docs/application.md").read_text()
     assert manual.split("```yaml\n")[1].partition("```")[0] == text
 
@@ -111,6 +111,7 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
         STRIPE_KEY = os.environ["STRIPE_KEY"]
         """,
         {
+            "environment": {"DEBUG": "False"},
             "secrets": ["SECRET_KEY", "STRIPE_KEY"],
             "aliases": {
                 "DB_HOST": "DATABASE_HOST",
@@ -146,6 +147,7 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
         """,
         {
             "secrets": ["SECRET_KEY"],
+            "environment": {"DEBUG": "False"},
             "aliases": {"DB_URI": "DATABASE_URL"},
             "varying": {"ALLOWED_HOSTS": HOSTS},
         },
@@ -164,7 +166,7 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
             SECURE_SSL_REDIRECT = True
         """,
         {
-            "environment": {"DJANGO_CONFIGURATION": "Production"},
+            "environment": {"DJANGO_CONFIGURATION": "Production", "DJANGO_DEBUG": "False"},
             "secrets": ["DJANGO_SECRET_KEY"],
             "varying": {"DJANGO_ALLOWED_HOSTS": HOSTS},
         },
@@ -204,6 +206,7 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
         """,
         {
             "secrets": ["SECRET_KEY"],
+            "environment": {"STAGE": "production"},
             "varying": {"HOST": "{{ public_hosts | first }}", "ALLOWED_HOSTS": HOSTS, "CLIENT_HOSTS": HOSTS},
         },
     ),
@@ -340,14 +343,12 @@ REDIS_URL = env("REDIS_URL", default="redis://redis:6379/0")
 CELERY_BROKER_URL = CELERY_RESULT_BACKEND = REDIS_URL
 CELERY_BROKER_USE_SSL = {"ssl_cert_reqs": 0} if REDIS_URL.startswith("rediss") else None
 CACHES = {"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": REDIS_URL}}
-THROTTLE = {"url": "redis://127.0.0.1:6379/3"}
 """
     application, _, text = inspected(tmp_path, {**CELERY, "shop/settings.py": settings})
     assert (application["cache"], application["job_queue"]) == (True, True)
     assert application["aliases"] == {"REDIS_URL": "JOB_QUEUE_URL"}
     assert "BROKER_USE_SSL" in overlay_of(tmp_path)
     assert "RabbitMQ instead of Redis" in text
-    assert "THROTTLE names a Redis" in text
 
 
 @pytest.mark.parametrize(
@@ -401,7 +402,7 @@ def test_a_path_with_an_unknown_part_is_not_guessed(tmp_path: Path, root: str) -
 def test_settings_that_this_python_cannot_parse(tmp_path: Path, start: str) -> None:
     application, _, text = inspected(tmp_path, {"shop/settings.py": start + STARTED})
     assert application["static"]["url"] == "/static/"
-    assert '"DEBUG": False' in overlay_of(tmp_path)
+    assert "DEBUG = False" in overlay_of(tmp_path)
     if "broken" in start:
         assert "shop/settings.py, line 1" in text
 
@@ -571,7 +572,7 @@ def test_packages(
     assert application.get("requirements") == requirements
     assert application.get("packages") == packages
     assert ("pipenv requirements > requirements.txt" in text) == ("Pipfile.lock" in files)
-    assert ("pip freeze >" in text) == ("groups" in files.get("pyproject.toml", ""))
+    assert ("--group dev >" in text) == ("groups" in files.get("pyproject.toml", ""))
 
 
 def test_a_project_in_a_larger_repository(tmp_path: Path) -> None:
@@ -629,7 +630,7 @@ def test_the_examples(name: str) -> None:
 )
 def test_empty_or_invalid_settings(settings: str, tmp_path: Path) -> None:
     application, _, _ = inspected(tmp_path, {"shop/settings.py": settings})
-    assert application["checks"] == {"strict": True}
+    assert application["checks"] == {"strict": True, "version": 2}
     assert "from shop.settings import *" in overlay_of(tmp_path)
 
 

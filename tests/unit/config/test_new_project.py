@@ -50,6 +50,7 @@ def test_destinations() -> None:
 
 
 def test_domains_are_normalised() -> None:
+    assert options.domains("straße.example") == ["xn--strae-oqa.example"]
     assert options.domains("Shop.Example.org., bücher.example") == [
         "shop.example.org",
         "xn--bcher-kva.example",
@@ -93,7 +94,7 @@ def test_bucket_url(url: str, expected: dict[str, Any]) -> None:
     ids=str,
 )
 def test_invalid_options_contact_no_host(given: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(run, "_members")
+    monkeypatch.delattr(run, "_with_hosts")
     with pytest.raises(SettingsError) as error:
         run.operate(Request(**{"directory": "shop", "hosts": "a", **given}))
     assert "hunter2" not in str(error.value)
@@ -285,13 +286,22 @@ def test_public_address(ssh: str, interfaces: dict[str, str], expected: str) -> 
     )
 
 
+def use_hosts(monkeypatch: pytest.MonkeyPatch, members: list[NewHost]) -> None:
+    def with_hosts(environment, *_, **__):
+        facts = [replace(SUITABLE, memory_megabytes=member.memory_megabytes) for member in members]
+        groups = ["object_stores"] * run._gets_object_store(environment, facts)
+        return replace(environment, members=members, more_groups=groups)
+
+    monkeypatch.setattr(run, "_with_hosts", with_hosts)
+
+
 def create(monkeypatch: pytest.MonkeyPatch, count: int, **given: str) -> None:
     """A project for an application with uploads, on hosts that are never contacted."""
     members = [
         NewHost(f"web{n}.invalid", 2222, "ada", f"198.51.100.{n}", f"192.0.2.{n}", 3900, False)
         for n in range(1, count + 1)
     ]
-    monkeypatch.setattr(run, "_members", lambda *_, **__: (members, None))
+    use_hosts(monkeypatch, members)
     write(Path("source"), {"shop/settings.py": STARTED + "MEDIA_ROOT = 'media'\n"})
     run.operate(Request("shop", hosts="web.invalid", domain="shop.example.org", app="source", **given))
 
@@ -322,6 +332,9 @@ def test_single_host_keeps_uploads_on_its_disk(monkeypatch: pytest.MonkeyPatch) 
     assert settings["volumes"] == [
         {"id": "uploads", "quota_gigabytes": 1000, "state": "active", "local": True}
     ]
+    Path("shop/inventories/production/group_vars/all/typo.yml").write_text("firewall_enable: true")
+    with pytest.raises(SettingsError):
+        run.playbooks.check()
 
 
 def test_failure_leaves_no_partial_project(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -388,11 +401,12 @@ def test_example_fits_with_two_monitors_and_a_receiver(monkeypatch: pytest.Monke
     members = [
         NewHost(f"192.0.2.{n}", 22, "ada", f"192.0.2.{n}", f"192.0.2.{n}", 3800, False) for n in (1, 2, 3)
     ]
-    monkeypatch.setattr(run, "_members", lambda *_, **__: (members, None))
+    use_hosts(monkeypatch, members)
     monkeypatch.setenv("NOTIFY_SECRET", "s3cret")
     run.operate(Request("shop", "a,b,c", notify="ops@example.org", smtp="ops@smtp.example.org"))
     cluster = inventory.load()
     assert cluster.groups["monitors"] == ("host2", "host3")
+    assert cluster.groups["object_stores"] == ("host1", "host2", "host3")
     assert cluster.groups["builders"] == ("host3", "host2", "host1")
     assert cluster.variables["monitor_secrets"] == {"team": "s3cret"}
 

@@ -128,6 +128,7 @@ if DEBUG:
     [
         'DEBUG = os.environ.get("DEBUG", True)',
         'DEBUG = os.environ["DEBUG"]',
+        'import environ\nDEBUG = environ.Env().bool("SHOP_DEBUG", True)',
         'DEBUG = bool(os.environ.get("DEBUG", "1"))',
         'DEBUG = "ON_SERVER" not in os.environ',
         'DEBUG = True\nif os.environ.get("STAGE") == "production":\n    DEBUG = False',

@@ -471,3 +471,11 @@ def test_drained_worker_is_consistent_when_nothing_runs(inventory: Inventory) ->
     assert drained_worker({}).workers_drained
     # Something still runs there: the switch stops it.
     assert not drained_worker({ID: "active/running"}).consistent
+
+
+def test_broken_page_rolls_all_hosts_back(inventory: Inventory, monkeypatch: pytest.MonkeyPatch) -> None:
+    nodes = Nodes(app1=OLD, app2=OLD)
+    monkeypatch.setattr(subject.visit.Visit, "after", lambda *_: ["/login/ returns 500"])
+    with pytest.raises(RolledBackError, match="/login/ returns 500"):
+        run(inventory, nodes)
+    assert nodes.current == {"app1": OLD, "app2": OLD}

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+import posixpath
+from collections.abc import Collection, Mapping, Sequence
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.application import Application
@@ -34,11 +35,18 @@ def parse(output: str) -> dict[str, set[str]]:
     return files
 
 
-def new_lines(new: Collection[str] | None, old: Collection[str]) -> list[str]:
+def new_lines(
+    new: Collection[str] | None, old: Collection[str], risks: Mapping[str, Sequence[str]] | None = None
+) -> list[str]:
     """Returns lines for the plan. `new` is None if the release's files are not known yet."""
     if new is None:
         return ["    new migrations are unknown until the release is uploaded"]
-    return [f"{NEW}{path}" for path in sorted(set(new) - set(old))] or ["    no new migrations"]
+    lines, known_apps = [], set(map(posixpath.dirname, old))
+    for path in sorted(set(new) - set(old)):
+        lines.append(f"{NEW}{path}")
+        if risks and posixpath.dirname(path) in known_apps:  # the tables of a new app are not in use
+            lines += [f"      {risk}" for risk in risks.get(path, ())]
+    return lines or ["    no new migrations"]
 
 
 def added(
@@ -65,9 +73,10 @@ def added(
     new: Collection[str] | None = files.get(plan.target.id)
     if new is None and plan.target.id in node.sha256:
         new = ()
-    if new is None and from_work_tree and (manifest := manifest_of(store_of(inventory), plan.target.id)):
+    manifest = manifest_of(store_of(inventory), plan.target.id)
+    if new is None and manifest and (from_work_tree or manifest.migration_risks is not None):
         new = manifest.migrations
-    lines = new_lines(new, files.get(str(node.current), ()))
+    lines = new_lines(new, files.get(str(node.current), ()), manifest.migration_risks if manifest else None)
     if node.current is None and len(lines) > 1:  # the first release
         lines = [f"{NEW}all {len(lines)} migrations"]
     has_new = any(line.startswith(NEW) for line in lines)

@@ -66,6 +66,7 @@ class Progress:
             Exposure(host, plan.target.id, since) for host, since in self.switched.items()
         ]
         self.failed: dict[str, str] = dict(plan.lost)  # with the reason
+        self.broken_pages: Sequence[str] = ()
         self.not_serving: set[str] = set(plan.lost)
         self.marker: Callable[[str, Collection[str]], list[str]] | None = None  # left_out.Marker
         self._catching_up: list[str] = []
@@ -129,7 +130,8 @@ class Progress:
     # --- parts of the final message ------------------------------------------------------------------------
 
     def failures(self) -> str:
-        return "".join(f"\n  {host}: {reason}" for host, reason in self.failed.items())
+        hosts = (f"{host}: {reason}" for host, reason in self.failed.items())
+        return "".join(f"\n  {line}" for line in (*hosts, *self.broken_pages))
 
     def lost_requests(self) -> tuple[int, int]:
         """Returns the failed and the total number of requests that reached the new release, including on

@@ -27,7 +27,7 @@ from bulkhead.errors import (
     escaped,
 )
 from bulkhead.operations.commands.deploy import left_out, prune
-from bulkhead.operations.commands.deploy.judge import outside
+from bulkhead.operations.commands.deploy.judge import outside, visit
 from bulkhead.operations.commands.deploy.judge.bake import Bake
 from bulkhead.operations.commands.deploy.judge.watch import TrafficWatch
 from bulkhead.operations.commands.deploy.node import NodeFailure, in_parallel
@@ -123,6 +123,9 @@ def _question(plan: DeployPlan, environment: str) -> str:
 def act(operation: Operation, prepared: Preparation, traffic: Traffic | None, view: live.View) -> None:
     """Runs the plan, checks the result from outside, and removes old releases."""
     inventory, plan, settings = operation.inventory, prepared.plan, prepared.settings
+    pages = visit.of_site(prepared.inventory, prepared.application) if plan.operation == DEPLOY else None
+    if pages and any(plan.before.values()):
+        pages.before()
     if traffic:
         traffic.start()
     watch = TrafficWatch(traffic, prepared.cluster.pools)
@@ -148,6 +151,8 @@ def act(operation: Operation, prepared: Preparation, traffic: Traffic | None, vi
                 )
             except FailedError as error:
                 raise FailedError(f"{error.message}{run.ends()}", hint=error.hint) from None
+            if pages and (broken := pages.after(view.say)):
+                run.reject(broken)
             prune.after(prepared.cluster, plan, settings.keep_releases, view.say)
             run.finish()
         finally:
@@ -249,6 +254,11 @@ class Run:
                 f"Release {target} is on all hosts, but some could not be undrained:{self.ends()}",
                 hint="Check the load balancers: bulkhead status",
             )
+
+    def reject(self, broken_pages: Sequence[str]) -> None:
+        """Fails a release that all hosts run already. Always raises."""
+        self._progress.broken_pages = broken_pages
+        self._end_over_budget()
 
     def finish(self) -> None:
         """Runs the application's `after`, once. Its failure is reported, and rolls nothing back."""

@@ -78,6 +78,8 @@ def of_name(name: str) -> str:
             return url
     if name.endswith("_PORT"):
         return "1"
+    if name.endswith("SECRET_KEY"):  # some settings demand the 50 characters that Django recommends
+        return base64.urlsafe_b64encode(hashlib.sha384(name.encode()).digest()).decode()
     return base64.urlsafe_b64encode(hashlib.sha256(name.encode()).digest()).decode()
 
 

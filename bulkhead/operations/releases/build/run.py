@@ -24,6 +24,7 @@ from bulkhead.operations.releases.build.poetry import allows
 from bulkhead.operations.releases.build.source import SourceFile
 from bulkhead.operations.releases.failure import failure
 from bulkhead.operations.releases.manifest import Manifest, Platform, Release, Say
+from bulkhead.operations.releases.migration_risks import risks
 from bulkhead.operations.releases.migrations import is_migration
 from bulkhead.operations.releases.store.local import add, file_digest, keep_lock, lock_file, stored
 from bulkhead.operations.releases.store.shared import fetch, share
@@ -233,7 +234,8 @@ def build(
     for note in built.get("notes", ()):
         say(note)
     prefix = f"{directory}/" if (directory := (order or {}).get("directory")) else ""
-    paths = [file.path.removeprefix(prefix) for file in files if file.path.startswith(prefix)]
+    own = {file.path.removeprefix(prefix): file.content for file in files if file.path.startswith(prefix)}
+    migrations = {path: risks(content) for path, content in own.items() if is_migration(path)}
     manifest = Manifest(
         id=release,
         application=application.name,
@@ -245,7 +247,8 @@ def build(
         built_on=builder.name,
         built_at=time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
         commit=commit,
-        migrations=[path for path in paths if is_migration(path)],
+        migrations=list(migrations),
+        migration_risks={path: lines for path, lines in migrations.items() if lines},
         lock=lock,
         **{name: built[name] for name in ("packages", "head_bytes", "head_sha256") if name in built},
     )

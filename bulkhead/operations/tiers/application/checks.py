@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+import textwrap
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
 
 from bulkhead.config.checks import Checks
 from bulkhead.errors import RefusedError
@@ -16,33 +18,54 @@ HINTS = {
     "uploads": "Set STORAGES from UPLOADS_S3_OPTIONS in the overlay (docs/files.md).",
     "load": "Fix the cause, or add the missing setting to the description.",
 }
+MAX_BRIEF_WARNINGS = 10
 
 
 def judge(
-    checks: Checks, host: str, problems: Iterable[Mapping[str, str]], say: Callable[[str], None]
+    checks: Checks,
+    host: str,
+    problems: Iterable[Mapping[str, Any]],
+    say: Callable[[str], None],
+    *,
+    is_brief: bool = True,
 ) -> None:
-    """Raises RefusedError if a strict description has a problem that it does not waive."""
-    remaining = {
-        problem["message"]: problem
-        for problem in problems
-        if not checks.waives(problem["check"], problem["setting"])
-    }
-    if not remaining:
-        say(f"  The settings passed the checks on {host}")
-        return
+    """Raises RefusedError if a problem blocks the deploy. `is_brief`: warnings come without their fixes."""
+    unique = {problem["message"]: problem for problem in problems}.values()
+    remaining = [problem for problem in unique if not checks.waives(problem["check"], problem["setting"])]
+    empty = [problem["setting"] for problem in remaining if problem["check"] == "empty"]
+    errors = [
+        problem
+        for problem in remaining
+        if checks.blocks(problem["check"], is_certain=problem.get("is_certain", True))
+    ]
+    warnings = [problem for problem in remaining if problem not in errors and problem["check"] != "empty"]
     lines = []
-    for check in dict.fromkeys(problem["check"] for problem in remaining.values()):
-        lines += [f"{check}: {text}" for text, problem in remaining.items() if problem["check"] == check]
-        lines.append(f"  {HINTS[check]}")
-    if not checks.strict:
-        say(f"WARNING: the settings on {host} are not safe for production (docs/application.md#checks):")
-        for line in lines:
-            say(f"  {line}")
-        return
-    first = next(iter(remaining.values()))["check"]
-    raise RefusedError(
-        f"The settings on {host} are not safe for production:"
-        + "".join(f"\n  {line}" for line in lines)
-        + "\n  No migration ran, and no host was switched.",
-        hint=f"Fix them, or waive a check in the description: checks: {{strict: true, waive: [{first}]}}",
-    )
+    if warnings:
+        lines.append(f"WARNING: check these settings, as loaded on {host} (docs/checks.md):")
+        lines += _lines(warnings[:MAX_BRIEF_WARNINGS] if is_brief else warnings, with_fixes=not is_brief)
+        lines += [f"  To list all {len(warnings)} with their fixes, run: bulkhead app.check"] * is_brief
+    elif not errors:
+        lines.append(f"  The settings passed the checks on {host}")
+    if empty and not is_brief:
+        text = f"empty: the settings read these variables, which have no value: {', '.join(empty)}"
+        lines += textwrap.wrap(text, 110, initial_indent="  ", subsequent_indent="    ")
+    for line in lines:
+        say(line)
+    if errors:
+        waiver = errors[0]["setting"].partition(".")[0] or errors[0]["check"]
+        raise RefusedError(
+            "\n".join(
+                [f"The settings on {host} are not safe for production:", *_lines(errors, with_fixes=True)]
+            )
+            + "\n  No migration ran, and no host was switched.",
+            hint=f"Fix them, or waive a check or a setting in application.checks: waive: [{waiver}]",
+        )
+
+
+def _lines(problems: Sequence[Mapping[str, Any]], *, with_fixes: bool) -> list[str]:
+    lines = []
+    for problem in problems:
+        lines.append(f"  {problem['check']}: {problem['message']}")
+        if with_fixes and (fix := problem.get("fix") or HINTS.get(problem["check"])):
+            lines.append(f"    {fix}")
+    return lines

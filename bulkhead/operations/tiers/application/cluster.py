@@ -30,8 +30,9 @@ from bulkhead.operations.tiers.app_servers.drain import (
 )
 from bulkhead.operations.tiers.app_servers.pools import ServerPool
 from bulkhead.operations.tiers.application import checks
+from bulkhead.operations.tiers.application.facts import application_hosts
 from bulkhead.operations.tiers.application.hosts import Target
-from bulkhead.status.outside import public_name
+from bulkhead.status.outside import public_name, public_names
 
 RECEIVE_TIMEOUT_SECONDS = 300
 SLOWEST_DISK = 5_000_000  # bytes per second
@@ -43,6 +44,12 @@ VERIFY_SECONDS = 30
 SMOKE_TEST_SECONDS = 20  # no request starts after this time
 CRASHED = 425  # from a server's queue, for a request whose process died
 CHECK_SECONDS = 180  # more than the program's own limit
+OUTDATED = {
+    "check": "incomplete",
+    "setting": "",
+    "message": "this host has only the checks of an older version until you run `bulkhead converge`",
+    "is_certain": False,
+}
 
 
 class DeployCluster(Pools, Protocol):
@@ -120,19 +127,36 @@ class RealDeployCluster(RealPools):
         )
 
     def check(self, host: str, release: str, say: Callable[[str], None]) -> None:
-        """Loads the settings through each entry point that a pool uses. Raises RefusedError."""
-        application, problems = self._application, []
-        if host not in self._settings:
-            return
+        """Raises RefusedError if a problem of the settings blocks the deploy."""
+        if host in self._settings:
+            checks.judge(self._application.checks, host, self.load_settings(host, release)["problems"], say)
+
+    def load_settings(self, host: str, release: str) -> dict[str, list[Any]]:
+        """The `problems` and `variables` of the settings, through each entry point that a pool uses."""
+        application, inventory = self._application, self._inventory
+        servers, workers = application_hosts(inventory, application)
+        cluster = {
+            "names": public_names(inventory),
+            "host_count": len({host.name for host in (*servers, *workers)}),
+            "has_workers": bool(application.queues or application.processes),
+        }
+        request = json.dumps({"settings": self._settings[host], "cluster": cluster})
+        problems, variables = [], set()
         for interface in sorted({pool.interface for pool in application.http_pools.values()}):
             command = f"check {release} {getattr(application, interface)}"
             try:
-                problems += json.loads(self._call(host, command, CHECK_SECONDS))
+                report = json.loads(
+                    call(self._actions, inventory.host(host), command, CHECK_SECONDS, request)
+                )
             except FATAL:
                 raise
             except HostError as error:
-                problems.append({"check": "load", "setting": "", "message": error.reason})
-        checks.judge(application.checks, host, problems, say)
+                report = {"problems": [{"check": "load", "setting": "", "message": error.reason}]}
+            if isinstance(report, list):
+                report = {"problems": [*report, OUTDATED]}
+            problems += report["problems"]
+            variables.update(report.get("variables", ()))
+        return {"problems": problems, "variables": sorted(variables)}
 
     def migrate(self, host: str, release: str) -> str:
         return self._call(host, f"migrate {release}", self._migrate_seconds[host])

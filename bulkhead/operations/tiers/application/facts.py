@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -80,6 +80,24 @@ def listing(connections: Connections, host: Host) -> Mapping[str, Any]:
             hint="Converge it first: bulkhead converge",
         ) from None
     return releases
+
+
+def first_in_service(
+    connections: Connections, hosts: Iterable[Host], say: Callable[[str], None]
+) -> tuple[Host, Mapping[str, Any]]:
+    """The first host that responds and has missed no deploy, with its listing."""
+    errors: list[Error] = []
+    for host in hosts:
+        try:
+            if (releases := listing(connections, host)).get("behind"):
+                raise HostError(host.name, "it has missed a deploy.", hint="Run: bulkhead status")
+        except HostError as error:
+            errors.append(error)
+        else:
+            for skipped in errors:
+                say(f"Left out {skipped.message}")
+            return host, releases
+    raise errors[0]
 
 
 def node_of(

@@ -1,0 +1,19 @@
+"""bulkhead.toml: the settings of a project that belong to no environment."""
+
+from __future__ import annotations
+
+import tomllib
+from typing import Any
+
+from bulkhead.config.places import project
+from bulkhead.errors import SettingsError
+
+NAME = "bulkhead.toml"
+
+
+def read() -> dict[str, Any]:
+    file = project() / NAME
+    try:
+        return tomllib.loads(file.read_text(encoding="utf-8-sig")) if file.is_file() else {}
+    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+        raise SettingsError(f"{file} is not valid TOML: {error}.", hint="Correct it.") from None

@@ -1,0 +1,65 @@
+"""Loads the application as its servers do, and prints the findings of all rules as JSON."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from bulkhead.node.app_check import addresses, exposure, state
+from bulkhead.node.app_check.model import Finding, Site
+from bulkhead.node.app_check.variables import Reads
+from bulkhead.node.release import settings_check
+
+RULES = (
+    *(
+        exposure.published_secrets,
+        addresses.addresses,
+        state.sessions,
+        state.caches,
+        state.files,
+        state.storage,
+    ),
+    *(addresses.mail, exposure.development, exposure.open_permissions, exposure.django_checks),
+)
+MIN_SECRET_LENGTH = 8  # a shorter value would also match ordinary words
+
+
+def findings(settings: Any, reads: Reads, cluster: Mapping[str, Any]) -> Iterator[Finding]:
+    basic = [Finding(*problem, is_certain=True) for problem in settings_check.problems(settings)]
+    yield from basic
+    yield from reads.findings()
+    values = {name: value for name, value in vars(settings._wrapped).items() if name.isupper()}
+    site = Site(values, vars(sys.modules["django.conf.global_settings"]), settings_check.GIVEN, **cluster)
+    reported = {finding.setting for finding in basic}
+    for rule in RULES:
+        try:
+            yield from (finding for finding in rule(site) if finding.setting not in reported)
+        except Exception as error:  # settings can hold any object, and that must not stop a deploy
+            yield Finding(
+                "incomplete", "", f"the rule {rule.__name__} could not run ({type(error).__name__})"
+            )
+
+
+def main(entry: str, request: Mapping[str, Any]) -> None:
+    """`request`: `cluster`, with the last fields of Site, and `secrets`, the names of secret variables."""
+    secrets = [
+        secret for name in request["secrets"] if len(secret := os.getenv(name, "")) >= MIN_SECRET_LENGTH
+    ]
+
+    def redacted(field: object) -> object:
+        """A secret can be a dictionary's key, and so a part of a setting's path."""
+        for secret in secrets:
+            field = field.replace(secret, "...") if isinstance(field, str) else field
+        return field
+
+    def report() -> object:
+        reads = Reads()
+        reads.record()
+        settings = settings_check.load(entry)
+        rows = findings(settings, reads, request["cluster"]) if settings is not None else ()
+        problems = [{name: redacted(field) for name, field in row._asdict().items()} for row in rows]
+        return {"problems": problems, "variables": sorted(reads.names)}
+
+    settings_check.print_and_exit(report)

@@ -1,0 +1,85 @@
+"""Typing mistakes that Ansible accepts: duplicate keys, and near misses of the names that Bulkhead reads."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator
+from difflib import get_close_matches
+from pathlib import Path
+
+import yaml
+
+from bulkhead.config.places import FILES
+from bulkhead.config.problem import Problem
+from bulkhead.config.tiers import TIERS
+
+SIMILARITY = 0.9
+CONNECTION = (
+    "host",
+    "port",
+    "user",
+    "become",
+    "ssh_private_key_file",
+    "ssh_common_args",
+    "python_interpreter",
+)
+# Ansible's other names that resemble those.
+ALSO_VALID = re.compile(
+    r"ansible_(ssh_(host|port|user|private_key|(extra_)?args)|private_key_file|become_\w+)"
+)
+VARIABLE = re.compile(r"^([a-z]\w*):", re.MULTILINE)
+
+
+def typos(files: Iterable[Path], names: Iterable[str]) -> Iterator[Problem]:
+    """`names`: known variables, besides the roles' defaults and the shared group_vars."""
+    texts = {file: file.read_text(errors="replace") for file in files}
+    sources = (*FILES.glob("roles/*/defaults/*.yml"), *FILES.glob("inventories/shared/group_vars/*/*.yml"))
+    known = {*names, *(f"ansible_{name}" for name in CONNECTION)}
+    known.update(name for source in sources for name in VARIABLE.findall(source.read_text()))
+    # An operator's own variable appears in a template, or is the value of a field that names a secret.
+    uses = re.findall(r"(?s)\{[{%].*?[}%]\}|\b(?:key|secret): \w+", "\n".join(texts.values()))
+    used = set(re.findall(r"\w+", " ".join(uses)))
+    for file, text in texts.items():
+        try:
+            root = yaml.compose(text, Loader=yaml.SafeLoader)
+        except yaml.YAMLError:
+            continue  # Ansible reports it, if it reads the file
+        for parents, key, first in _keys(root, ()):
+            name, where = str(key.value), f"{file}:{key.start_mark.line + 1}"
+            if first is not key:
+                message = f"{name} replaces the one in line {first.start_mark.line + 1}"
+                yield Problem(where, message, name, "Merge the two.")
+            elif file.name == "hosts.yml" and parents[-1:] == ("children",):
+                yield from _near_miss(where, name, TIERS, "group")
+            elif name not in used and _is_variable(file, parents):
+                yield from _near_miss(where, name, known, "variable")
+
+
+def _keys(
+    node: yaml.Node | None, parents: tuple[str, ...]
+) -> Iterator[tuple[tuple[str, ...], yaml.Node, yaml.Node]]:
+    """Every key, with its parents' names and the first key of the same name."""
+    if isinstance(node, yaml.SequenceNode):
+        for item in node.value:
+            yield from _keys(item, (*parents, ""))
+    elif isinstance(node, yaml.MappingNode):
+        first: dict[str, yaml.Node] = {}
+        for key, value in node.value:
+            if isinstance(key, yaml.ScalarNode) and key.value != "<<":
+                yield parents, key, first.setdefault(key.value, key)
+                yield from _keys(value, (*parents, key.value))
+
+
+def _is_variable(file: Path, parents: tuple[str, ...]) -> bool:
+    return (
+        parents[-1:] == ("vars",) or parents[-2:-1] == ("hosts",) if file.name == "hosts.yml" else not parents
+    )
+
+
+def _near_miss(where: str, name: str, known: Collection[str], kind: str) -> Iterator[Problem]:
+    if name in known or ALSO_VALID.fullmatch(name):
+        return
+    if (start := re.split("[:=]", name)[0]) != name:  # the rest may be a secret
+        yield Problem(where, f"{start} has no value", start, f"Write `{start}: VALUE`, with the space.")
+    elif similar := get_close_matches(name.lower().replace("-", "_"), known, n=1, cutoff=SIMILARITY):
+        yield Problem(where, f"Bulkhead ignores the {kind} {name}", name, f"Did you mean {similar[0]}?")

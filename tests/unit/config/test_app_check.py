@@ -1,0 +1,144 @@
+"""The rules of `bulkhead app.check`, on settings that a real Django has loaded."""
+
+import pytest
+
+from bulkhead.config.checks import Checks
+from bulkhead.errors import RefusedError
+from bulkhead.node.release.application import check_program
+from bulkhead.operations.tiers.application.checks import judge
+from tests.unit.config.test_overlay import HOSTS, POSTGRES, Project
+from tests.unit.config.test_overlay import python as python
+
+pytestmark = pytest.mark.real_programs
+
+# No lookup leaves this machine, and the release is read-only even for root.
+HOST = """
+import socket
+def lookup(host, _port):
+    if host not in ("shop.example", "api.stripe.com"):
+        raise socket.gaierror(socket.EAI_NONAME, "")
+socket.getaddrinfo = lookup
+os.access = lambda path, _mode: str(path).startswith(("/var", "/srv"))
+MIDDLEWARE = [f"django.middleware.{name}Middleware" for name in
+              ("security.Security", "csrf.CsrfView", "clickjacking.XFrameOptions")]
+CSRF_COOKIE_SECURE = True
+ALLOWED_HOSTS = ["shop.example"]
+"""
+KEY = "abcdefghij" * 6
+STAGE = """
+LOCAL = os.environ.get("STAGE", "dev") == "dev"
+if LOCAL:
+    REST_FRAMEWORK = {"DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.AllowAny"]}
+"""
+
+
+def report(project):
+    project.environment["SECRET_KEY"] = KEY
+    request = {"cluster": {"names": HOSTS, "host_count": 3, "has_workers": True}, "secrets": ["SECRET_KEY"]}
+    result = project.run("-", project.entry, stdin=check_program(request))
+    assert KEY not in str(result)
+    assert "hunter2" not in str(result)
+    return result
+
+
+def findings(project):
+    return {(row["check"], row["setting"], row["is_certain"]) for row in report(project)["problems"]}
+
+
+def test_wrong_values_are_found_and_never_printed(python, tmp_path):
+    settings = """
+STRIPE_ENDPOINT_SECRET = os.environ.get("STRIPE_ENDPOINT_SECRET", "hunter2")
+MAPS = {"providers": [{"api_key": "hunter2"}]}
+SITE_ROOT = "https://shop.example,www.shop.example"
+BROKER = {"url": "amqp://guest:hunter2@rabbitmq:5672"}
+THROTTLE = {"url": "redis://127.0.0.1:6379/3"}
+HOOKS = {SECRET_KEY: "https://hooks.example.com/"}
+SESSION_ENGINE = "django.contrib.sessions.backends.cached_db"
+CACHES = {"default": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}}
+ATTACHMENT_DIR = Path("/var/lib/shop/attachments")
+EXPORT_ROOT = BASE_DIR / "exports"
+LOGGING = {"version": 1, "handlers": {"file": {"class": "logging.FileHandler", "filename": "debug.log"}}}
+EMAIL_BACKEND = "django.core.mail.backends.console.EmailBackend"
+CELERY_TASK_ALWAYS_EAGER = True
+MIDDLEWARE += ["silk.middleware.SilkyMiddleware"]
+CSRF_COOKIE_SECURE = False
+import environ
+SENTRY_DSN = environ.Env().str("SENTRY_DSN", "")
+"""
+    assert findings(Project(python, tmp_path, POSTGRES + HOST + STAGE + settings)) == {
+        ("published_secret", "STRIPE_ENDPOINT_SECRET", True),
+        ("published_secret", "MAPS.providers.api_key", False),
+        ("site_address", "SITE_ROOT", True),
+        ("address", "THROTTLE.url", False),
+        ("address", "BROKER.url", False),
+        ("address", "HOOKS....", False),
+        ("sessions", "SESSION_ENGINE", True),
+        ("local_cache", "CACHES.default", False),
+        ("local_files", "ATTACHMENT_DIR", False),
+        ("unwritable", "EXPORT_ROOT", False),
+        ("unwritable", "LOGGING.handlers.file.filename", True),
+        ("mail", "EMAIL_BACKEND", False),
+        ("eager_tasks", "CELERY_TASK_ALWAYS_EAGER", True),
+        ("development", "MIDDLEWARE", True),
+        ("open_permissions", "REST_FRAMEWORK.DEFAULT_PERMISSION_CLASSES", False),
+        ("unset", "STAGE", False),
+        ("empty", "SENTRY_DSN", False),
+        ("django", "security.W016", False),
+    }
+
+
+def test_sound_settings_have_no_finding(python, tmp_path):
+    settings = """
+ALLOWED_HOSTS = ["localhost"]
+CORS_ALLOWED_ORIGINS = ["http://localhost:3000"]
+SITE_URL, STRIPE_URL = "https://shop.example", "https://api.stripe.com"
+FORMS = {"reset_password": "shop.forms.ResetForm"}
+LOGIN_URL, UPLOAD_PATH, LOCALE_PATHS = "/login/", "uploads/", [BASE_DIR / "locale"]
+PAGE_SIZE = os.getenv("PAGE_SIZE", 20)
+"""
+    result = report(Project(python, tmp_path, POSTGRES + HOST + settings))
+    assert result["problems"] == []
+    assert {"PAGE_SIZE", "DATABASE_HOST"} <= set(result["variables"])
+
+
+def test_suggested_lines_remove_the_findings(python, tmp_path):
+    settings = (
+        POSTGRES
+        + HOST
+        + """
+BASE_URL = "http://localhost:8000"
+SESSION_ENGINE = "django.contrib.sessions.backends.file"
+LOGGING = {"version": 1, "handlers": {"file": {"class": "logging.FileHandler", "filename": "debug.log"}}}
+HUEY = {"immediate": True, "url": "redis://shop.example"}
+ATTACHMENT_DIR = BASE_DIR / "attachments"
+"""
+    )
+    problems = report(Project(python, tmp_path / "before", settings))["problems"]
+    fixes = [problem["fix"].removeprefix("In the overlay: ") for problem in problems]
+    assert len(fixes) == 5
+    assert findings(Project(python, tmp_path / "after", settings + "\n".join(fixes))) == set()
+
+
+def test_draft_uses_the_projects_own_variables_in_their_shape(python, tmp_path):
+    settings = """
+from urllib.parse import urlparse
+DEBUG = os.getenv("DEBUG", "True") == "True"
+VERBOSE = DEBUG
+SITE_ROOT = os.getenv("SITE_ROOT", "http://localhost:8000")
+ALLOWED_HOSTS = v.split(",") if (v := os.getenv("ALLOWED_HOSTS")) else [urlparse(SITE_ROOT).hostname]
+"""
+    project = Project(python, tmp_path, HOST + STAGE + settings).inspect()
+    assert not (project.root / "bulkhead_overrides.py").exists()
+    values = project.settings()
+    assert (values["SITE_ROOT"], values["LOCAL"], values["VERBOSE"]) == ("https://shop.example", False, False)
+    assert values["SESSION_COOKIE_SECURE"]
+
+
+def test_new_checks_block_only_new_descriptions():
+    problem = {"check": "sessions", "setting": "SESSION_ENGINE", "message": "local", "is_certain": True}
+    lines = []
+    judge(Checks(strict=True), "app1", [problem], lines.append)
+    judge(Checks(strict=True, version=2), "app1", [{**problem, "is_certain": False}], lines.append)
+    assert lines.count("  sessions: local") == 2
+    with pytest.raises(RefusedError):
+        judge(Checks(strict=True, version=2), "app1", [problem], lines.append)

@@ -1,0 +1,31 @@
+"""Duplicate keys and misspelled names in an inventory."""
+
+import pytest
+
+from bulkhead.preflight.typos import typos
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "expected"),
+    [
+        (
+            "all.yml",
+            "firewall_enable: true\napplication_enviroment: {}",
+            ["firewall_enable", "application_enviroment"],
+        ),
+        ("all.yml", "application_environment: {}\napplication_environment: {}", ["application_environment"]),
+        ("all.yml", "\ufeffvolumes:\r\n- {id: a, id: b}\r\n", ["id"]),
+        (
+            "hosts.yml",
+            "all: {hosts: {a: {ansible_usr: x}, b: {ansible_user:debian}}}",
+            ["ansible_usr", "ansible_user"],
+        ),
+        ("hosts.yml", "all: {children: {worker: {hosts: {workers1: {}}}, rack1: {}}}", ["worker"]),
+        ("all.yml", 'public_name: a\npublic_names: ["{{ public_name }}"]\nteam: !unsafe x', []),
+        ("hosts.yml", "all: {vars: {ansible_ssh_user: a, ansible_private_key_file: b}}", []),
+        ("secrets.yml", "$ANSIBLE_VAULT;1.1;AES256\n6162\n", []),
+    ],
+)
+def test_typos_are_found(tmp_path, name, text, expected):
+    (tmp_path / name).write_text(text)
+    assert [problem.value for problem in typos([tmp_path / name], ())] == expected
