@@ -344,7 +344,7 @@ _RECORDS = (
         disks={"/var/lib/garage": "uploads"},
         ports=(
             Port(3901, ("object_stores",), "Garage's members"),
-            Port(3902, ("load_balancers",), "uploads"),
+            Port(3902, ("load_balancers", "object_stores"), "uploads"),
         ),
         secrets=(
             Secret("garage_cluster_password", "password", "connections between members", "object_stores"),

@@ -37,7 +37,7 @@ def available() -> dict[str, tuple[Collect, int]]:
         "vips": (hosts.vips, 15),
         "own_address": (hosts.own_address, 60),
         "cache": (hosts.cache, 15),
-        "object_store": (hosts.object_store, 15),
+        "object_store": (hosts.object_store, 30),
         "database_space": (hosts.database_space, 15),
         "pools": (application.pools, 60),
         "endpoints": (application.endpoints, 15),

@@ -33,10 +33,10 @@ class Peer:
     free_bytes: int | None
 
 
-def is_full(peers: Iterable[Peer], reserved_bytes: int) -> bool:
-    """Whether a lack of space could leave a new file with fewer than two copies."""
-    unfit = [peer for peer in peers if not peer.is_up or (peer.free_bytes or 0) < reserved_bytes]
-    return len(unfit) > 1 and any(peer.is_up and peer.free_bytes is not None for peer in unfit)
+def is_full(free_bytes: Iterable[int | None], reserved_bytes: int) -> bool:
+    """Whether a lack of space could leave a new file with one copy. A member that is down has None."""
+    unfit = [free for free in free_bytes if free is None or free < reserved_bytes]
+    return len(unfit) > 1 and any(free is not None for free in unfit)
 
 
 class Garage:
@@ -49,26 +49,35 @@ class Garage:
         self.reserved_bytes: int = settings["reserved_bytes"]
         self._seconds = seconds
 
-    def call(self, operation: str, body: object = None, **query: str) -> Any:
-        """Raises OSError."""
+    def _request(self, path: str, body: object, headers: dict[str, str]) -> tuple[int, bytes]:
         connection = http.client.HTTPConnection("localhost")
         with socket.socket(socket.AF_UNIX) as connection.sock:
             connection.sock.settimeout(self._seconds)
             connection.sock.connect(SOCKET)
             method, data = ("GET", None) if body is None else ("POST", json.dumps(body))
-            headers = {"Authorization": f"Bearer {SECRET.read_text()}"}
             try:
-                connection.request(method, f"/v2/{operation}?{urlencode(query)}", data, headers)
+                connection.request(method, path, data, headers)
                 response = connection.getresponse()
-                result = json.loads(response.read())
-            except (http.client.HTTPException, ValueError) as error:
-                raise GarageError(f"{operation}: {error}") from None
-        if response.status != http.client.OK:
-            raise GarageError(f"{operation}: {result.get('message')}")
-        return result
+                return response.status, response.read()
+            except http.client.HTTPException as error:
+                raise GarageError(f"{path}: {error}") from None
 
-    def on_node(self, operation: str, body: object = None, node: str = "self") -> Any:
-        response = self.call(operation, body, node=node)
+    def has_quorum(self) -> bool:
+        return self._request("/health", None, {})[0] == http.client.OK
+
+    def is_fully_connected(self) -> bool:
+        return b"fully operational" in self._request("/health", None, {})[1]
+
+    def call(self, operation: str, body: object = None, **query: str) -> Any:
+        """Raises OSError. Do not poll with it: Garage checks the token with Argon2 each time."""
+        headers = {"Authorization": f"Bearer {SECRET.read_text()}"}
+        status, response = self._request(f"/v2/{operation}?{urlencode(query)}", body, headers)
+        if status != http.client.OK:
+            raise GarageError(f"{operation}: {json.loads(response).get('message')}")
+        return json.loads(response)
+
+    def on_node(self, operation: str, body: object = None) -> Any:
+        response = self.call(operation, body, node="self")
         if response["error"]:
             raise GarageError(f"{operation}: {'; '.join(response['error'].values())}")
         return next(iter(response["success"].values()))

@@ -94,7 +94,7 @@ def restart(garage: Garage) -> None:
 
     _systemctl("daemon-reload")
     try:
-        serves = object_store({})["has_quorum"]
+        serves = garage.has_quorum()
     except OSError:
         serves = False
     if not serves:

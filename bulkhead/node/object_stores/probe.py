@@ -22,8 +22,10 @@ def object_store(_settings: Settings) -> dict[str, Any]:
     errors = garage.on_node("ListBlockErrors")
     return {
         "members": {peer.name: peer.is_up for peer in peers},
-        "has_quorum": bool(peers) and garage.call("GetClusterHealth")["status"] != "unavailable",
-        "is_full": is_full(peers, garage.reserved_bytes),
+        "has_quorum": bool(peers) and garage.has_quorum(),
+        "is_full": is_full(
+            [peer.free_bytes if peer.is_up else None for peer in peers], garage.reserved_bytes
+        ),
         "is_syncing": has_backlog or garage.is_changing_layout(),
         # A first attempt also fails for an upload that was interrupted.
         "missing_blocks": sum(error["refcount"] > 0 and error["errorCount"] > 2 for error in errors),

@@ -28,7 +28,7 @@ def retry(action: Callable[[], T], seconds: float = WAIT_SECONDS) -> T:
         except OSError:
             if time.monotonic() > deadline:
                 raise
-            time.sleep(0.5)  # poll interval
+            time.sleep(1)  # poll interval
 
 
 def identity(garage: Garage) -> dict[str, Any]:

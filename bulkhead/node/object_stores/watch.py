@@ -3,65 +3,102 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import shutil
 import socket
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
+from http.client import OK, HTTPException, HTTPSConnection
 
 from bulkhead.node.object_stores.garage import BUCKET, DATA, RPC_PORT, Garage, is_full
+from bulkhead.node.probing import tls_context
 from bulkhead.node.processes import capture
 
+PROXY_PORT = 3902
 PROXY_SOCKET = "/run/garage-proxy/admin.sock"
 SILENT_SECONDS = 3  # with the interval, less than rpc_timeout_msec: a request then waits only once
-GOSSIP_SECONDS = 25  # until this member knows the free space of the others
+RECONNECT_SECONDS = 10
 VALID_SECONDS = 30  # the proxy refuses writes after this long without a check
 DAY_SECONDS = 86400
+
+
+class Link:
+    """Polls another member's health through its proxy."""
+
+    def __init__(self, address: str) -> None:
+        self.address = address
+        self.status = 0  # without a response
+        self.free_bytes: int | None = None
+        self.responded_at = self.next_reconnect = 0.0
+        self._connection: HTTPSConnection | None = None
+
+    def poll(self) -> bool:
+        """Returns False if the host is silent. One that refuses the connection is alive."""
+        if self._connection is None:
+            tls_context.cache_clear()  # the certificate may have been renewed
+            self._connection = HTTPSConnection(
+                self.address, PROXY_PORT, timeout=SILENT_SECONDS, context=tls_context()
+            )
+        try:
+            self._connection.request("GET", "/health")
+            response = self._connection.getresponse()
+            response.read()
+        except (OSError, HTTPException) as error:
+            self._connection.close()
+            self.status, self.free_bytes, self._connection = 0, None, None
+            return not isinstance(error, TimeoutError) and getattr(error, "errno", 0) != errno.EHOSTUNREACH
+        free = response.getheader("X-Free-Bytes")
+        self.status, self.free_bytes = response.status, int(free) if free else None
+        self.responded_at = time.monotonic()
+        return True
 
 
 class Watch:
     def __init__(self, garage: Garage) -> None:
         self._garage = garage
-        self._responded: dict[str, float] = {}
-        self._low_since: float | None = None
+        self._links = {name: Link(address) for name, address in garage.members.items() if name != garage.name}
+        self._was_low = False
 
     def check_peer(self, name: str) -> None:
         """Garage itself keeps asking a dead member for over a minute, and reconnects only every 30 s."""
-        garage = self._garage
-        peer = next((peer for peer in garage.peers() if peer.name == name), None)
-        if peer is None:
-            return
-        if not peer.is_up:
-            garage.connect(name, peer.id)
-            garage.repair("tables")  # otherwise, files that it missed have two copies for 10 minutes
-            print(f"connected to {name}", flush=True)
-        started = time.monotonic()
-        try:
-            garage.on_node("GetWorkerVariable", {}, node=peer.id)
-            self._responded[name] = time.monotonic()
-        except TimeoutError:
+        garage, link = self._garage, self._links[name]
+        started, before = time.monotonic(), link.status
+        if not link.poll():
             # If no other member responds either, this host is the slow one.
-            if max(self._responded.values(), default=0) > started + 1:
-                print(f"{name} is silent: disconnecting it", flush=True)
-                capture(["ss", "--kill", "--tcp", "dst", f"{garage.members[name]}:{RPC_PORT}"])
+            if any(other.responded_at > started + 1 for other in self._links.values()):
+                close = [
+                    "ss",
+                    "--kill",
+                    "--no-header",
+                    "state",
+                    "established",
+                    "dst",
+                    f"{link.address}:{RPC_PORT}",
+                ]
+                if capture(close).stdout:
+                    print(f"disconnected {name}, which is silent", flush=True)
+            return
+        is_due = link.status != before or started > link.next_reconnect
+        if is_due and not garage.is_fully_connected():
+            for peer in garage.peers():
+                if peer.name == name and not peer.is_up:
+                    link.next_reconnect = started + 2  # if this fails: it may be starting
+                    garage.connect(name, peer.id)
+                    garage.repair("tables")  # otherwise, files that it missed have two copies for 10 minutes
+                    print(f"connected to {name}", flush=True)
+            link.next_reconnect = started + RECONNECT_SECONDS
 
     def check_disks(self) -> None:
-        garage, free, now = self._garage, shutil.disk_usage(DATA).free, time.monotonic()
-        if free < garage.reserved_bytes:
-            self._low_since = self._low_since or now
-        elif self._low_since:
+        garage, free = self._garage, shutil.disk_usage(DATA).free
+        if self._was_low and free >= garage.reserved_bytes:
             garage.repair({"scrub": "start"})  # replaces blocks that were truncated meanwhile
-            self._low_since = None
-        peers = [
-            replace(peer, free_bytes=free) if peer.name == garage.name else peer for peer in garage.peers()
-        ]
-        # Whatever has filled this disk may have filled the others too.
-        is_uncertain = self._low_since is not None and now < self._low_since + GOSSIP_SECONDS
+        self._was_low = free < garage.reserved_bytes
+        others = (link.free_bytes if link.status == OK else None for link in self._links.values())
         variables = {
-            "full": int(is_full(peers, garage.reserved_bytes)),
-            "uncertain": int(is_uncertain),
+            "free_bytes": free,
+            "full": int(is_full([free, *others], garage.reserved_bytes)),
             "checked_until": int(time.time()) + VALID_SECONDS,
         }
         commands = ";".join(f"set var proc.{name} int({value})" for name, value in variables.items())

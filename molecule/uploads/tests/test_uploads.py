@@ -222,7 +222,7 @@ def test_full_disks_refuse_uploads_and_lose_none():
         with uploading("two full disks", pause=0.5) as results:
             on("host2", "fallocate --length 100M /var/lib/garage/filler")
             wait_until(lambda: results.errors, 90, "an upload is refused")
-        assert ("uploads_full", "uploads") in findings()
+        wait_until(lambda: ("uploads_full", "uploads") in findings(), 60, "status reports it")
         assert_nothing_lost("host1")
     healthy_status()
     upload("host1", "after a full disk", b"space")

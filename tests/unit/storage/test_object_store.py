@@ -9,7 +9,7 @@ from bulkhead.cluster.garage import GarageMember
 from bulkhead.config.uploads import stored_volume
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.errors import Refusal
-from bulkhead.node.object_stores.garage import Peer, is_full
+from bulkhead.node.object_stores.garage import is_full
 from bulkhead.node.object_stores.setup import plan_layout
 from bulkhead.operations.commands.uploads import BATCH_BYTES, batches, files_in
 from bulkhead.operations.tiers.object_stores import ObjectStoreMembership, ObjectStoreService
@@ -47,7 +47,7 @@ def test_existing_volumes_and_buckets_keep_the_uploads(media, volumes, bucket, e
     ],
 )
 def test_store_is_full_unless_two_members_have_space(free, expected):
-    assert is_full([Peer("", "", space is not None, space) for space in free], 5) is expected
+    assert is_full(free, 5) is expected
 
 
 def test_dead_member_keeps_its_place_and_a_rebuilt_one_is_replaced():
