@@ -19,6 +19,7 @@ import yaml
 from bulkhead.cluster.connections import cluster
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import INSTALLED
+from bulkhead.config.project_file import default_environment
 from bulkhead.errors import CancelledError, Error, FailedError
 from bulkhead.node.application.health import ANY_PAGE, host_header
 from bulkhead.operations.commands import failover
@@ -27,7 +28,7 @@ from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.run import operate
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers import move
-from bulkhead.terminal.screen import clock
+from bulkhead.terminal.screen import clock, outlive_readers, typed_again, work_on
 
 TIMEOUT_SECONDS = 60
 POLL_SECONDS = 0.5
@@ -40,6 +41,9 @@ def main(first: int, steps: int) -> int:
         print(f"[{first + step}/{steps}] {clock(time.time() - started)}  {heading}", flush=True)
 
     state = Path(os.environ["BULKHEAD_STATE"])
+    if default_environment():  # otherwise a pasted hint would act on that one
+        work_on("lab")
+        outlive_readers()
     try:
         with cluster() as (inventory, connections):
             write_environment(inventory, state)
@@ -87,7 +91,7 @@ def verify(inventory: Inventory, state: Path) -> None:
         # `strict`: the database must be reachable too.
         wait_until_ready(inventory, address, f"{ready}?strict=1" if ready else None, context)
     server = inventory.hosts("app_servers")[0].name
-    (state / "next-steps").write_text(
+    steps = (
         f"  address   {' and '.join(url(address) for address in public)}\n"
         f"  CA file   {state / 'ca.crt'}\n\n"
         "Next steps:\n"
@@ -97,6 +101,7 @@ def verify(inventory: Inventory, state: Path) -> None:
         f"  {'bulkhead app.run COMMAND':34}for example: python manage.py createsuperuser\n"
         f"  {command('down'):34}remove the lab\n"
     )
+    (state / "next-steps").write_text(typed_again(steps))
 
 
 def command(name: str) -> str:

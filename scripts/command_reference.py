@@ -8,9 +8,9 @@ from bulkhead.cli.help import command_help
 PAGE = Path(__file__).resolve().parents[1] / "docs/commands.md"
 PREFACE = """# Commands
 
-`make docs` generates this page from `bulkhead COMMAND --help`. `--environment NAME`, before the command,
-selects [the environment](inventory.md). [How commands work](operations.md) explains plans, the lock and the
-exit codes.
+`make docs` generates this page from `bulkhead COMMAND --help`. `--environment NAME` selects
+[the environment](everyday.md#choose-the-environment). [How commands work](operations.md) explains plans, the
+lock and the exit codes.
 """
 
 

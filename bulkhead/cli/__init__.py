@@ -21,6 +21,7 @@ from bulkhead.cli import (
     logs,
     project,
     restores,
+    settings,
     uploads,
     volume_backups,
 )
@@ -52,7 +53,8 @@ namespace = Collection(
     on.undrain,
     on.drill,
     project.new,
-    project.secrets,
+    settings.settings,
+    host.ssh,
     project.check,
     project.converge,
     restores.recover,
@@ -67,6 +69,7 @@ namespace = Collection(
     dead_letters=dead_letters.collection,
     brokers=Collection("brokers", restart=on.restart_brokers),
     workers=Collection("workers", restart=on.restart_workers),
+    secrets=settings.secrets,
     volumes=volumes,
     uploads=uploads.collection,
     repos=Collection("repos", on.move),
@@ -74,11 +77,14 @@ namespace = Collection(
 
 # The sections of `bulkhead --help`.
 COMMANDS = {
-    "Start": ("new", "app.inspect", "secrets", "check", "converge", "lab.up", "lab.down"),
+    "Every day": (
+        *("status", "logs", "dashboard", "deploy", "rollback", "app.run", "app.restart"),
+        *("settings", "secrets.set", "ssh", "db.shell", "converge"),
+    ),
+    "Start": ("new", "app.inspect", "app.check", "secrets", "secrets.edit", "check", "lab.up", "lab.down"),
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
-    "Inspect": ("status", "logs", "dashboard", "queues", "volumes", "releases", "ledger", "lb.invariants"),
+    "Inspect": ("queues", "volumes", "releases", "ledger", "lb.invariants"),
     "Alerts": ("alerts.test", "silence"),
-    "Releases": ("deploy", "rollback", "app.check", "app.run"),
     "Hosts": (
         "patch",
         "host.add",
@@ -101,6 +107,7 @@ COMMANDS = {
         "db.patch",
         "db.reinit",
         "db.backup",
+        "db.dump",
         "db.import",
         "db.copy",
     ),

@@ -41,4 +41,13 @@ def check(_context: Context, json: bool = False) -> None:
         operate(started, connections, as_json=json)
 
 
-collection = Collection("app", inspect, check, run)
+@operation()
+def restart(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
+    """Restart the application, one host at a time, without downtime."""
+    from bulkhead.operations.commands.maintenance.application import restart as operate
+
+    with session("app.restart", yes, dry_run) as started:
+        operate(*started)
+
+
+collection = Collection("app", inspect, check, run, restart)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from invoke.collection import Collection
 from invoke.context import Context
 
@@ -108,6 +110,24 @@ def copy(
         operate(inventory, connections, from_, to=to, yes=yes, dry_run=dry_run)
 
 
+@operation()
+def shell(_context: Context) -> int:
+    """Open psql on the primary, in the application's database."""
+    from bulkhead.operations.commands.databases.access import shell as operate
+
+    with connected() as (inventory, connections):
+        return operate(inventory, connections)
+
+
+@operation(file="A new file, for pg_restore 17 or later.")
+def dump(_context: Context, file: str) -> None:
+    """Download a dump of the application's database."""
+    from bulkhead.operations.commands.databases.access import dump as operate
+
+    with connected() as (inventory, connections):
+        operate(inventory, connections, Path(file).expanduser())
+
+
 collection = Collection(
-    "db", switchover, patch, reinit, backup, import_database, restore, drill, promote, copy
+    "db", switchover, patch, reinit, backup, import_database, restore, drill, promote, copy, shell, dump
 )

@@ -17,25 +17,30 @@ WITHOUT = ("new", "inspect", "up", "down")  # commands that need no environment
 FIXED = {"new": (), "app.inspect": (), "lab.up": (places.LAB,), "lab.down": (places.LAB,)}
 
 
-def choose(name: str | None, commands: Sequence[str]) -> None:
-    """Sets ANSIBLE_INVENTORY for the library and Ansible. Without `name`, an existing value is kept."""
+def choose(name: str | None, commands: Sequence[str]) -> str | None:
+    """Sets ANSIBLE_INVENTORY, and returns the environment. Without `name`, an existing value is kept."""
     for command in commands:
         if name is not None and command in FIXED and name not in FIXED[command]:
             raise SettingsError(
                 f"{command} does not work on the environment {name!r}.", hint="Omit --environment."
             )
     if set(commands) <= set(WITHOUT):
-        return
+        return None
     project = places.project()
     _require_version(project / PIN)
     os.environ["BULKHEAD_PROJECT"] = str(project)
-    if name is None and (os.environ.get("ANSIBLE_INVENTORY") or not places.INSTALLED):
-        return
-    if name in (None, places.LAB):
+    default = project_file.default_environment()
+    if name is None and not os.environ.get("ANSIBLE_INVENTORY"):
+        # `lab.up deploy` must not deploy to production.
+        name = default if FIXED.keys().isdisjoint(commands) else None
+        name = name or (places.LAB if places.INSTALLED else None)
+    if name == places.LAB:
         os.environ.update(places.lab_environment())
-        return
-    os.environ["ANSIBLE_INVENTORY"] = places.ansible_inventory(str(name))
-    screen.work_on(str(name))
+    elif name is not None:
+        os.environ["ANSIBLE_INVENTORY"] = places.ansible_inventory(name)
+    if name and (default or name != places.LAB) and "new" not in commands:
+        screen.work_on(name)
+    return name
 
 
 def _require_version(pin: Path) -> None:

@@ -7,6 +7,7 @@ import textwrap
 from typing import Any
 
 from bulkhead.cli import namespace
+from bulkhead.cli.options import short_name
 
 WIDTH = 80
 # Invoke takes short flags from the letters of an option's name, but `-h` prints help and `--` ends options.
@@ -59,6 +60,7 @@ EXAMPLES = {
     "alerts.test": "",
     "app.check": "",
     "app.inspect": "../shop",
+    "app.restart": "",
     "app.run": "python manage.py createsuperuser",
     "brokers.restart": "--dry-run",
     "check": "",
@@ -72,11 +74,13 @@ EXAMPLES = {
     "db.backup": "--full",
     "db.copy": "--from production",
     "db.drill": "db2",
+    "db.dump": "shop.dump",
     "db.import": "postgresql://shop@old.example.org/shop --passfile ~/.pgpass",
     "db.patch": "--dry-run",
     "db.promote": "db3 --dry-run",
     "db.reinit": "db2",
     "db.restore": "--to '10 min ago' --into db2",
+    "db.shell": "",
     "db.switchover": "db2",
     "dead-letters": "--task shop.mail",
     "dead-letters.discard": "--id 5f3a,9c01",
@@ -107,7 +111,11 @@ EXAMPLES = {
     "repos.move": "ann/project volume2",
     "rollback": "3bf4cdf9b437",
     "secrets": "--rotate",
+    "secrets.edit": "",
+    "secrets.set": "EMAIL_URL",
+    "settings": "",
     "silence": "db2 --for 2h --reason 'replacing a disk'",
+    "ssh": "host1",
     "status": "--json",
     "undrain": "app1",
     "uploads.import": "../media",
@@ -123,7 +131,7 @@ EXAMPLES = {
 
 def usage(command: str) -> str:
     """The command with its operands, such as `bulkhead drain HOST [OPTIONS]`."""
-    command = command.removesuffix(".show")
+    command = short_name(command)
     operands, options = _arguments(command)
     parts = [
         f"[{_placeholder(command, operand)}]"
@@ -138,7 +146,7 @@ def usage(command: str) -> str:
 
 
 def command_help(command: str) -> str:
-    command = command.removesuffix(".show")
+    command = short_name(command)
     operands, options = _arguments(command)
     tables = {
         "Operands": [(_placeholder(command, operand), operand.help) for operand in operands],

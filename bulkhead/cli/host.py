@@ -47,4 +47,13 @@ def remove(
     _operate("host.remove", host, yes=yes, dry_run=dry_run, tier=tier)
 
 
+@operation(host="A host of the inventory.")
+def ssh(_context: Context, host: str) -> int:
+    """Open a shell on a host, with the inventory's SSH settings."""
+    from bulkhead.cluster.interactive import session as open_shell
+    from bulkhead.config.inventory import load
+
+    return open_shell(load().host(host))
+
+
 collection = Collection("host", add, replace, remove)

@@ -77,6 +77,7 @@ def dashboard(
     json="Print events as JSON, one per line.",
     no_migrate="Skip the migrations and the post-deploy command.",
     skip=SKIP,
+    ref="Build this branch, tag or commit of the source.",
 )
 def deploy(
     _context: Context,
@@ -92,6 +93,7 @@ def deploy(
     dry_run: bool = False,
     no_migrate: bool = False,
     skip: str | None = None,
+    ref: str | None = None,
 ) -> None:
     """Deploy a release in batches, without downtime."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -106,7 +108,7 @@ def deploy(
         "no_migrate": no_migrate or None,
     }
     request = DeployRequest(
-        "deploy", release, resume, options, yes=yes, dry_run=dry_run, as_json=json, skip=skip
+        "deploy", release, resume, options, yes=yes, dry_run=dry_run, as_json=json, skip=skip, ref=ref
     )
     with connected() as (inventory, connections):
         connections.fail_fast = True

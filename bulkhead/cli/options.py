@@ -34,6 +34,7 @@ NEEDS = {
 }
 # A command's option, and those that it overrides.
 EXCLUDES: dict[str, dict[str, tuple[str, ...]]] = {
+    "deploy": {"ref": ("release", "resume")},
     "dashboard": {"grafana": ("port",)},
     "db.restore": {"into": ("resume", "back", "no-backup"), "remove": ("to",)},
     "recover": {"database-only": ("revision",)},
@@ -102,6 +103,11 @@ class StrictProgram(Program):
         return "run.dry in the configuration of Invoke or Fabric" if self.config.run.dry else None
 
 
+def short_name(command: str) -> str:
+    """A group's default command is typed as the group: `volumes`, not `volumes.show`."""
+    return command.removesuffix(".show").removesuffix(".generate")
+
+
 def unknown_option(command: Any) -> str | None:
     """An option that Invoke took for one of the command's operands."""
     operands = (str(operand.value) for operand in command.positional_args)
@@ -133,14 +139,14 @@ def _check_command(command: Any) -> None:
 def _set_dry_run(command: Any, source: str) -> None:
     if "dry-run" not in command.args:
         raise SettingsError(
-            f"{command.name} has no dry run, but {source} asks for one. Nothing was changed.",
+            f"{short_name(command.name)} has no dry run, but {source} asks for one. Nothing was changed.",
             hint="Remove that to run the command.",
         )
     command.args["dry-run"].value = True
 
 
 def _help_hint(command: str) -> str:
-    return f"`bulkhead {command.removesuffix('.show')} --help` lists its options."
+    return f"`bulkhead {short_name(command)} --help` lists its options."
 
 
 def _exit(error: SettingsError) -> Exit:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import re
 import shlex
 import sys
@@ -14,27 +13,25 @@ from invoke.parser.argument import Argument
 
 from bulkhead import __version__
 from bulkhead.cli import COMMANDS, namespace
+from bulkhead.cli.arguments import GROUPS, NAMES, RUN, normalized, suggestion
 from bulkhead.cli.environment import choose
 from bulkhead.cli.help import command_help, usage
-from bulkhead.cli.options import StrictProgram, unknown_option
+from bulkhead.cli.options import StrictProgram, short_name, unknown_option
 from bulkhead.errors import Error, SettingsError
 from bulkhead.terminal.screen import outlive_readers
 
 USAGE = """\
 Usage: bulkhead [--environment NAME] COMMAND [OPERANDS] [OPTIONS]
-       bulkhead COMMAND --help
+       bulkhead help [COMMAND]
 
-  --environment NAME   use inventories/NAME of this project (default: the lab)
+  --environment NAME   or --env. Default: that of bulkhead.toml, or the lab
   --version            print Bulkhead's version
   --print-completion-script bash|zsh|fish
 """
 
 
-RUN = "app.run"
-
-
 def with_one_operand(arguments: Sequence[str]) -> list[str]:
-    """`app.run python manage.py migrate --plan` has one operand: the command, with its own options."""
+    """Joins the operands of an `app.run` that follows another command."""
     if RUN not in arguments:
         return [*arguments]
     index = arguments.index(RUN) + 1
@@ -50,13 +47,19 @@ class Bulkhead(StrictProgram):
         return [*super().core_args(), environment]
 
     def normalize_argv(self, argv: list[str] | None) -> None:
-        """`COMMAND --help` for any command. Invoke would take `--help` as a missing operand."""
         super().normalize_argv(argv)
-        self.argv = with_one_operand(self.argv)
-        arguments = self.argv[1:]
-        commands = [argument for argument in arguments if argument in namespace.task_names]
-        if commands and {"--help", "-h"} & {*arguments}:
-            self.argv = [self.argv[0], "--help", commands[0]]
+        arguments = normalized(self.argv[1:])
+        if next((argument for argument in arguments if argument in NAMES), RUN) != RUN:
+            arguments = with_one_operand(arguments)
+        # Invoke would take `--help` as a missing operand.
+        wants_help = {"--help", "-h"} & {*arguments} and "--" not in arguments
+        if wants_help and (topics := [argument for argument in arguments if argument in NAMES | GROUPS]):
+            arguments = ["--help", topics[0]]
+        if arguments[:-1] in ([], ["--help"]) and {*arguments[-1:]} & (GROUPS - NAMES):
+            _print_group(arguments[-1])
+            raise Exit
+        self.argv = [self.argv[0], *arguments]
+        sys.argv = self.argv  # a task looks there for its optional operand
 
     def parse_core_args(self) -> None:
         self._parse(super().parse_core_args)
@@ -80,31 +83,41 @@ class Bulkhead(StrictProgram):
         if unknown == message:
             return message
         unknown = (error.context and unknown_option(error.context)) or unknown
-        if "new" in self.argv and not unknown.startswith("-") and {"--hosts", "--domain"} & {*self.argv}:
-            return f"Unexpected {unknown!r}.\n  Write a list once, with commas and no spaces: A,B,C"
-        similar = difflib.get_close_matches(unknown, namespace.task_names, n=1)
-        hint = f"Did you mean `bulkhead {similar[0]}`?" if similar else "`bulkhead` lists the commands."
+        hint = suggestion(unknown, self.argv[1:])
         return f"There is no command or option {unknown!r}.\n  {hint}"
 
     def execute(self) -> None:
         try:
-            choose(self.args.environment.value, [str(task.name) for task in self.tasks])
+            name = choose(self.args.environment.value, [str(task.name) for task in self.tasks])
         except Error as error:
             raise Exit(f"Error: {error}", code=error.exit_code) from None
+        if name and any("dry-run" in task.args for task in self.tasks):
+            print(f"Environment: {name}", file=sys.stderr, flush=True)
         super().execute()
 
     def print_help(self) -> None:
         print(USAGE)
-        width = max(map(len, namespace.task_names)) + 2
         for title, names in COMMANDS.items():
-            print(title)
-            for name in names:
-                summary = (namespace[name].__doc__ or "").splitlines()[0]
-                print(f"  {name:{width}}{summary}")
-            print()
+            _print_commands(title, names)
 
     def print_task_help(self, name: str) -> None:
         print(command_help(name))
+        if name in GROUPS:
+            print()
+            _print_group(name)
+
+
+def _print_group(group: str) -> None:
+    names = set(map(short_name, NAMES))
+    _print_commands(f"Commands of {group}", sorted(name for name in names if name.startswith(f"{group}.")))
+
+
+def _print_commands(title: str, names: Sequence[str]) -> None:
+    width = max(map(len, names)) + 2
+    print(title)
+    for name in names:
+        print(f"  {name:{width}}{(namespace[name].__doc__ or '').splitlines()[0]}")
+    print()
 
 
 program = Bulkhead(

@@ -68,6 +68,7 @@ def check(_context: Context) -> None:
     dry_run="Show what would change, and change nothing.",
     start_empty="Create an empty database even if backups of an earlier one exist. They are kept.",
     full="Run every play, also those whose hosts and settings are unchanged.",
+    yes="Accepted for scripts. A converge never asks for confirmation.",
 )
 def converge(
     _context: Context,
@@ -76,6 +77,7 @@ def converge(
     dry_run: bool = False,
     start_empty: bool = False,
     full: bool = False,
+    yes: bool = False,  # noqa: ARG001 - there is no prompt to skip
 ) -> None:
     """Bring hosts to the state that the inventory describes."""
     from bulkhead.operations.commands.converge.run import converge as operate

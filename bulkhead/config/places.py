@@ -17,6 +17,9 @@ FILES = _PACKAGE / "files" if INSTALLED else _PACKAGE.parent  # playbooks, roles
 
 VAULT_PASSWORD = ".vault-password"  # noqa: S105 - the file that has it
 
+# C.UTF-8 exists only from macOS 15 on, and Apple's frameworks abort in Ansible's forked workers.
+_MACOS = {"LC_ALL": "en_US.UTF-8", "OBJC_DISABLE_INITIALIZE_FORK_SAFETY": "YES"}
+
 
 def project() -> Path:
     """The directory with the operator's `inventories/`: BULKHEAD_PROJECT, or the nearest parent that has
@@ -120,6 +123,8 @@ def ansible_environment() -> dict[str, str]:
     works in UTF-8 only."""
     programs = os.pathsep.join([str(Path(sys.executable).parent), os.environ.get("PATH", os.defpath)])
     password = project() / VAULT_PASSWORD
+    if "ANSIBLE_VAULT_PASSWORD_FILE" not in os.environ:
+        _refuse_executable_text(password)
     return {
         # The inventory in ansible.cfg is the lab with its usual hosts.
         **(lab_environment() if _is_lab_with_layout() else {}),
@@ -127,9 +132,19 @@ def ansible_environment() -> dict[str, str]:
         **({"ANSIBLE_VAULT_PASSWORD_FILE": str(password)} if password.is_file() else {}),
         **os.environ,
         "BULKHEAD_PROJECT": str(project()),
-        "LC_ALL": "C.UTF-8",
+        **(_MACOS if sys.platform == "darwin" else {"LC_ALL": "C.UTF-8"}),
         "PATH": programs,
     }
+
+
+def _refuse_executable_text(file: Path) -> None:
+    if file.is_file() and os.access(file, os.X_OK):
+        content = file.read_bytes()
+        if not content.startswith(b"#!") and b"\0" not in content:
+            raise SettingsError(
+                f"{file} is executable, so Ansible would run it instead of reading it.",
+                hint="Run `chmod 600` on it. In WSL, first move the project out of /mnt, to your Linux home.",
+            )
 
 
 def _is_lab_with_layout() -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import tomllib
 from typing import Any
 
@@ -17,3 +18,9 @@ def read() -> dict[str, Any]:
         return tomllib.loads(file.read_text(encoding="utf-8-sig")) if file.is_file() else {}
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
         raise SettingsError(f"{file} is not valid TOML: {error}.", hint="Correct it.") from None
+
+
+def default_environment() -> str | None:
+    """The environment of a command without --environment, unless that is the lab by default."""
+    name = os.environ.get("BULKHEAD_ENVIRONMENT") or read().get("environment")
+    return str(name) if name else None

@@ -14,6 +14,7 @@ from typing import Any
 
 import yaml
 
+from bulkhead.config.ansible_values import Verbatim
 from bulkhead.config.private_file import replace_private
 from bulkhead.config.vault import decrypted, encrypted, is_vault
 from bulkhead.errors import SettingsError
@@ -57,6 +58,7 @@ def _text(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
 
 
 _Dumper.add_representer(str, _text)
+_Dumper.add_representer(Verbatim, lambda dumper, value: dumper.represent_scalar("!unsafe", str(value)))
 _Dumper.add_representer(
     Encrypted, lambda dumper, value: dumper.represent_scalar("!vault", str(value), style="|")
 )
@@ -137,7 +139,7 @@ def _read(path: Path) -> str:
 
 
 def _parsed(path: Path, text: str) -> dict[str, Any]:
-    hint = "Correct the file (for a vault: `ansible-vault edit`). Keep it: the cluster needs its secrets."
+    hint = "Correct the file (for a vault: `bulkhead secrets.edit`). Keep it: the cluster needs it."
     if "secret" not in path.name and "vault" not in path.name:
         hint = "Correct the file."
     try:
@@ -231,4 +233,5 @@ def _end(node: yaml.Node) -> int:
 def _in_line(value: Any) -> str:
     if isinstance(value, Mapping):
         return "{" + ", ".join(f"{name}: {_in_line(child)}" for name, child in value.items()) + "}"
-    return f"{'!vault ' if isinstance(value, Encrypted) else ''}{json.dumps(value, ensure_ascii=False)}"
+    tag = "!vault " if isinstance(value, Encrypted) else "!unsafe " * isinstance(value, Verbatim)
+    return f"{tag}{json.dumps(value, ensure_ascii=False)}"

@@ -84,24 +84,28 @@ def _writing(root: Path) -> Iterator[None]:
         ) from None
 
 
+def secrets_path() -> tuple[Path, bool]:
+    """The environment's secrets file, and whether it is the lab's, which has no vault."""
+    lab = Path(os.environ.get("BULKHEAD_STATE") or project() / ".lab") / "inventory"
+    source = Path(os.environ.get("ANSIBLE_INVENTORY", "").split(",")[-1] or lab)
+    in_lab = source.resolve() == lab.resolve()
+    if not ((source / SECRETS).exists() if in_lab else source.is_dir()):
+        raise SettingsError(
+            "No environment is selected. `bulkhead lab.up` generates the lab's secrets.",
+            hint="Run `bulkhead --environment NAME secrets`.",
+        )
+    return source / SECRETS, in_lab
+
+
 def make_secrets(file: str | None, *, rotate: bool = False, revoke: bool = False) -> int:
     """Generates missing secrets, and returns the exit code."""
     from bulkhead.config.secrets import main
 
     load()  # reports an unreadable inventory before prompting for a password
-    lab = Path(os.environ.get("BULKHEAD_STATE") or project() / ".lab") / "inventory"
-    source = Path(os.environ.get("ANSIBLE_INVENTORY", "").split(",")[-1] or lab)
-    in_lab = not file and source.resolve() == lab.resolve()  # it has no vault
-    if not file and not ((source / SECRETS).exists() if in_lab else source.is_dir()):
-        raise SettingsError(
-            "No environment is selected. `bulkhead lab.up` generates the lab's secrets.",
-            hint="Run `bulkhead --environment NAME secrets`.",
-        )
+    path, in_lab = (Path(file), False) if file else secrets_path()
     os.environ.update(ansible_environment())
     options = {"--vault": not in_lab, "--rotate": rotate, "--revoke": revoke}
-    code = main(
-        [*(name for name, enabled in options.items() if enabled), f"--output={file or source / SECRETS}"]
-    )
+    code = main([*(name for name, enabled in options.items() if enabled), f"--output={path}"])
     if code == 0 and (rotate or revoke):
         print(screen.typed_again("Apply it: bulkhead converge"))
         if not revoke:

@@ -33,6 +33,11 @@ LIGHT_SETTINGS = "inventory/group_vars/all/light.yml"  # in the lab's state
 
 
 def run(action: str, *, volumes: bool = False, hosts: str | None = None) -> int:
+    if not Path("/etc/debian_version").exists():
+        raise RefusedError(
+            "The lab needs Debian 12 or 13. All other commands work on this machine.",
+            hint="Run it in a Debian virtual machine, or rent hosts (docs/tutorial.md).",
+        )
     state = project() / f".{LAB}"
     if action == "up":
         try:

@@ -7,7 +7,7 @@
 #   bulkhead --environment production converge --dry-run     shows what would change
 #   bulkhead --environment production converge               changes it
 #
-# The example has no secrets file, so that no one uses its passwords. Edit yours with `ansible-vault edit`.
+# The example has no secrets file, so that no one uses its passwords. Edit yours with `bulkhead secrets.edit`.
 #
 # ansible_host is a host's address for SSH, and node_address its address for the other hosts (default: ansible_host).
 # node_memory_megabytes is the host's memory. Preflight compares it with the application's limits.

@@ -4,12 +4,11 @@ createsuperuser`."""
 from __future__ import annotations
 
 import shlex
-import subprocess
 import sys
 
-from bulkhead.cluster.connections import Connections, cluster, ssh_settings
+from bulkhead.cluster.connections import Connections, cluster
+from bulkhead.cluster.interactive import session
 from bulkhead.config.inventory import Host, Inventory
-from bulkhead.config.places import project
 from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.manifest import PROGRAM
 from bulkhead.operations.tiers.application.facts import application_hosts, first_in_service
@@ -25,20 +24,7 @@ def operate(command: str, name: str | None = None) -> int:
         ) from None
     with cluster() as (inventory, connections):
         host = _host(inventory, connections, name)
-    # Runs OpenSSH, because the command may be interactive.
-    terminal = ["-t"] if sys.stdin.isatty() and sys.stdout.isatty() else []
-    remote = f"sudo {PROGRAM.command('run', *arguments)}"
-    ssh = [
-        "ssh",
-        *terminal,
-        "-o",
-        "LogLevel=ERROR",
-        *ssh_settings(host).arguments,
-        "--",
-        host.address,
-        remote,
-    ]
-    return subprocess.run(ssh, cwd=project(), check=False).returncode
+    return session(host, f"sudo {PROGRAM.command('run', *arguments)}")
 
 
 def _host(inventory: Inventory, connections: Connections, name: str | None) -> Host:

@@ -139,6 +139,9 @@ def _stop(ansible: subprocess.Popen[bytes]) -> None:
 
 
 def _children_of(parent: int) -> list[int]:
+    if not Path("/proc/self").exists():  # macOS. A minimal Linux may lack pgrep
+        pgrep = subprocess.run(["pgrep", "-P", str(parent)], capture_output=True, check=False)
+        return list(map(int, pgrep.stdout.split()))
     children = []
     for status in Path("/proc").glob("[0-9]*/status"):
         with contextlib.suppress(OSError):  # it has exited

@@ -13,7 +13,7 @@ import yaml
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.ssh_settings import route_to
-from bulkhead.config import places, secrets, uploads
+from bulkhead.config import places, project_file, secrets, uploads
 from bulkhead.config.filers import path_of
 from bulkhead.config.inventory import Host
 from bulkhead.errors import RefusedError, SettingsError
@@ -62,6 +62,7 @@ def operate(request: Request) -> None:
             f"--notify needs a monitor. {environment.monitor_requirement} No project was created.",
             hint="Use larger hosts, or omit --notify.",
         )
+    files[project_file.NAME] = f'{project.PROJECT_FILE}environment = "{NAME}"\n'
     with project.created(root, files | environment.files()):
         os.environ["BULKHEAD_PROJECT"] = str(root.resolve())
         values = secrets.complete(given, NAME, application["secrets"])
@@ -71,7 +72,7 @@ def operate(request: Request) -> None:
     print("", *environment.notes(), sep="\n")
     if "\n# " in files[inspection.FILE] and request.app:
         print(f"Read the comments in {root / inspection.FILE}.")
-    commands = (f"bulkhead --environment {NAME} {command}" for command in ("converge", "deploy"))
+    commands = ("bulkhead converge", "bulkhead deploy")
     print("\nNext:", f"cd {shlex.quote(str(root))}", *commands, sep="\n  ")
 
 

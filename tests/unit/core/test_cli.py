@@ -16,6 +16,7 @@ from bulkhead import __version__, cli, errors
 from bulkhead.cli import COMMANDS, namespace
 from bulkhead.cli.environment import choose
 from bulkhead.cli.help import command_help
+from bulkhead.cli.options import short_name
 from bulkhead.cli.program import Bulkhead, with_one_operand
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import FILES
@@ -25,7 +26,9 @@ from bulkhead.terminal import screen
 
 def test_command_names() -> None:
     assert set(namespace.task_names) == {
-        "new", "app.inspect", "app.run", "secrets", "check", "converge", "lab.up", "lab.down",
+        "new", "app.inspect", "app.run", "secrets.generate", "check", "converge", "lab.up", "lab.down",
+        "app.check", "app.restart", "settings", "secrets.set", "secrets.edit", "ssh", "db.shell", "db.dump",
+        "uploads.import",
         "cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies",
         "status", "queues", "ledger", "drill", "deploy", "rollback", "releases", "drain", "undrain",
         "lb.failover", "lb.failback", "lb.invariants", "lb.reload", "lb.restart", "lb.patch",
@@ -54,7 +57,7 @@ def test_fab_has_the_same_commands() -> None:
 
 def test_the_help_lists_every_command() -> None:
     listed = [name for names in COMMANDS.values() for name in names]
-    assert sorted(listed) == sorted(name.removesuffix(".show") for name in namespace.task_names)
+    assert sorted(listed) == sorted(short_name(name) for name in namespace.task_names)
 
 
 @pytest.mark.parametrize("module", ["app", "cloud", "db", "lb", "operations", "project"])
@@ -97,11 +100,31 @@ def main_output(arguments: str, capsys: pytest.CaptureFixture[str]) -> tuple[obj
         ("app.run --help", "app.run [OPTIONS] COMMAND..."),
         ("volumes --help", "volumes [OPTIONS]"),
         ("--help check", "check"),
+        ("help db backup", "db.backup [OPTIONS]"),
     ],
 )
 def test_help_shows_operands(arguments: str, usage: str, capsys: pytest.CaptureFixture[str]) -> None:
     code, output = main_output(arguments, capsys)
     assert (code, output.splitlines()[0]) == (0, f"Usage: bulkhead {usage}")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "expected"),
+    [
+        ("help", 0, "Every day"),
+        ("db --help", 0, "db.backup"),
+        ("secrets --help", 0, "secrets.set"),
+        ("init", 2, "`bulkhead new`"),
+        ("db bakup", 2, "`bulkhead help db`"),
+        ("deploy --dryrun", 2, "--dry-run"),
+        ("new shop --hosts a, b, c", 2, "A,B,C"),
+        ("new shop --domain --app x", 2, "--domain needs a value"),
+    ],
+)
+def test_help_and_suggestions(arguments, code, expected, capsys) -> None:
+    result = main_output(arguments, capsys)
+    assert result[0] == code
+    assert expected in result[1]
 
 
 def test_missing_operand_prints_the_usage(capsys: pytest.CaptureFixture[str]) -> None:
@@ -126,7 +149,7 @@ def parse(arguments: list[str], monkeypatch: pytest.MonkeyPatch) -> Any:
 def test_example_and_short_flags_in_help_parse(command: str, monkeypatch: pytest.MonkeyPatch) -> None:
     text = command_help(command)
     task = parse(shlex.split(text.splitlines()[-1])[1:], monkeypatch)
-    assert task.name.removesuffix(".show") == command
+    assert short_name(task.name) == command
     for short, long in re.findall(r"^  (-.), (--[\w-]+)", text, re.MULTILINE):
         assert short not in ("-h", "--")
         assert task.flags[short] is task.flags[long]
@@ -205,6 +228,21 @@ def test_printed_commands_name_the_environment(project: Path, monkeypatch: pytes
 def test_existing_inventory_is_kept_without_an_environment(project: Path) -> None:
     choose(None, ["status"])
     assert os.environ["ANSIBLE_INVENTORY"] == "theirs"
+
+
+def test_default_environment_never_applies_to_the_lab(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def chosen(*commands: str, **variables: str) -> str | None:
+        monkeypatch.setattr(os, "environ", {"BULKHEAD_PROJECT": str(project), **variables})
+        return choose(None, commands)
+
+    monkeypatch.setattr(screen, "_environment", None)
+    monkeypatch.setattr("bulkhead.config.places.INSTALLED", True)
+    assert chosen("status") == "lab"
+    (project / "bulkhead.toml").write_text('environment = "mine"')
+    assert chosen("status") == "mine"
+    assert chosen("status", ANSIBLE_INVENTORY="theirs") is None
+    assert chosen("status", BULKHEAD_ENVIRONMENT="lab") == chosen("lab.up", "deploy") == "lab"
+    assert screen.typed_again("bulkhead deploy") == "bulkhead --environment lab deploy"
 
 
 def test_unknown_environment_lists_the_known_ones(project: Path) -> None:

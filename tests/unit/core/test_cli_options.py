@@ -211,3 +211,28 @@ def test_operators_own_fabfile_is_checked_but_not_its_tasks(tmp_path: Path) -> N
     refused = fab("secrets", "--rotate", "--dry")
     assert (refused.returncode, "no dry run" in refused.stderr) == (2, True)
     assert fab("--echo", "greet").stdout == "True\n"
+
+
+@only_bulkhead
+@pytest.mark.parametrize(
+    ("line", "released"),
+    [
+        ("converge --dry-run databases", "converge databases --dry-run"),
+        ("--yes db switchover db2", "db.switchover db2 --yes"),
+        ("volumes restore --to 14:05 one --env lab a/b", "volumes.restore one a/b --to 14:05"),
+        ("volumes drill", "volumes.drill"),
+        ("deploy -yb 1,100%", "deploy --yes --batches 1,100%"),
+        ("logs -n5 --tail app1", "logs app1 --lines 5 --follow"),
+        ("app.run --environment lab --host app1 -- ls --help", "app.run --host app1 'ls --help'"),
+    ],
+)
+def test_options_and_operands_work_in_any_order(line: str, released: str, run: Run) -> None:
+    result = run(line)
+    assert (result[0], len(result[1])) == (0, 1)
+    assert result == run(released)
+
+
+@only_bulkhead
+@pytest.mark.parametrize("line", ["deploy --yes status", "volumes drill heal", "status app.run ls -l"])
+def test_line_with_two_commands_still_runs_both(line: str, run: Run) -> None:
+    assert len(run(line)[1]) == 2

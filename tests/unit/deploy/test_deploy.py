@@ -86,7 +86,7 @@ def release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Release:
     archive = tmp_path / f"{ID}.tar.zst"
     archive.write_bytes(b"archive")
     release = Release(Manifest(ID, "shop", "abi", "debian-13", SHA256, 7, 10, "builder1", "today"), archive)
-    monkeypatch.setattr(prepare, "find_or_build", lambda *_: release)
+    monkeypatch.setattr(prepare, "find_or_build", lambda *_, **__: release)
     return release
 
 

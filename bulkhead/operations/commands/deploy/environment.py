@@ -32,7 +32,7 @@ def of_hosts(inventory: Inventory, hosts: Sequence[Host], *, only_secrets: bool)
         name for name in names if any(first_template(host_values[name]) for host_values in variables.values())
     ]:
         empty = {host: _empty(host_values[SECRETS]) for host, host_values in variables.items()}
-        for host, values in _evaluated(list(variables), templates).items():
+        for host, values in evaluated(list(variables), templates).items():
             if isinstance(secrets := values.get(SECRETS), dict):
                 # A lookup that finds nothing on the controller must not erase the host's secret.
                 values[SECRETS] = {
@@ -78,7 +78,7 @@ def _require_valid(inventory: Inventory, host: str, variables: Mapping[str, Any]
         )
 
 
-def _evaluated(hosts: Sequence[str], names: Sequence[str]) -> dict[str, dict[str, Any]]:
+def evaluated(hosts: Sequence[str], names: Sequence[str]) -> dict[str, dict[str, Any]]:
     """Evaluates the variables with Ansible, which contacts no host and logs nothing."""
     values = ", ".join(f"'{name}': {name}" for name in names)
     message = f"<{{{{ [inventory_hostname, {{{values}}}] | to_json | b64encode }}}}>"

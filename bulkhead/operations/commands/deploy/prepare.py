@@ -199,7 +199,7 @@ def prepare(
         release: Release | None = (
             require_stored(store_of(inventory), request.release)
             if request.release
-            else find_or_build(inventory, connections, say)
+            else find_or_build(inventory, connections, say, revision=request.ref or "")
         )
         assert release is not None
         target = _target(release)

@@ -17,3 +17,4 @@ class DeployRequest:
     dry_run: bool = False
     as_json: bool = False
     skip: str | None = None  # hosts, comma-separated
+    ref: str | None = None  # of the source, instead of the description's

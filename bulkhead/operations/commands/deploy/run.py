@@ -14,8 +14,10 @@ from typing import TypeVar
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.ledger import Record
 from bulkhead.cluster.traffic import Traffic, unix_now
+from bulkhead.config.forms import GitRef
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
+from bulkhead.config.schema import Model, problems_with
 from bulkhead.errors import (
     FATAL,
     CancelledError,
@@ -63,6 +65,10 @@ Say = Callable[[str], None]
 T = TypeVar("T")
 
 
+class _Ref(Model):
+    ref: GitRef
+
+
 def to_screen(line: str) -> None:
     print(escaped(line), flush=True)
 
@@ -76,6 +82,8 @@ def operate(
             hint="Omit --resume or the release.",
         )
     settings_of(inventory, request.options or {})  # an invalid option is an error before the lock is taken
+    if request.ref and (problems := problems_with(_Ref, {"ref": request.ref}, "")):
+        raise SettingsError(f"--ref {problems[0].what}.", hint="Example: --ref v1.4")
     left_out.parse(inventory, request.skip)
     name = " ".join(
         filter(None, [request.operation, request.release, "--resume" if request.resume else None])

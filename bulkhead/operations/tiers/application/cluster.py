@@ -177,7 +177,13 @@ class RealDeployCluster(RealPools):
         command += f" --later {' '.join(later)}" if later else ""
         command += " --drained" if drained else ""
         command += " --revert" if target.reverts_settings else ""
-        # With new settings for the current release, the services are reloaded one at a time.
+        return self._call_services(host, command)
+
+    def reload(self, host: str) -> str:
+        return self._call_services(host, "reload")
+
+    def _call_services(self, host: str, command: str) -> str:
+        """For a command that may reload the services one at a time, as a switch to new settings does."""
         services = len(self.pools) + sum(map(len, services_of(self._application.model_dump()).values()))
         return self._call(host, command, self._switch_seconds[host] * services)
 

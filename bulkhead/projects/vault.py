@@ -1,0 +1,92 @@
+"""`bulkhead secrets.set` and `bulkhead secrets.edit`. They change the secrets file, and no host."""
+
+from __future__ import annotations
+
+import getpass
+import os
+import shlex
+import subprocess
+import sys
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+
+from bulkhead.config import inventory
+from bulkhead.config.ansible_values import Verbatim, first_template
+from bulkhead.config.problem import listed
+from bulkhead.config.secrets import APPLICATION_SECRETS
+from bulkhead.config.secrets_file import SecretsFile
+from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.node.application.service_environment import fits
+from bulkhead.projects.files import secrets_path
+from bulkhead.terminal import screen
+
+
+def _open() -> SecretsFile:
+    file = SecretsFile.at(secrets_path()[0])
+    if not file.text:
+        raise SettingsError(f"{file.path} has no secrets yet.", hint="Generate them: bulkhead secrets")
+    return file
+
+
+def set_secret(name: str) -> None:
+    name, equals, _ = name.partition("=")
+    if equals:
+        raise SettingsError(
+            "A value on the command line stays in your shell's history.",
+            hint=f"Run: bulkhead secrets.set {name}",
+        )
+    if name not in (names := inventory.load().application.get("secrets") or ()):
+        raise SettingsError(
+            f"{name} is not in application.secrets ({listed(names)}).",
+            hint="Add it there first. For the cluster's own secrets, run: bulkhead secrets.edit",
+        )
+    file = _open()
+    try:
+        value = (
+            getpass.getpass(f"{name}: ")
+            if sys.stdin.isatty()
+            else sys.stdin.buffer.read().decode("utf-8-sig")
+        )
+    except (EOFError, UnicodeDecodeError):
+        value = ""
+    value = value.removesuffix("\n").removesuffix("\r")
+    if not value or not fits(name, value):
+        raise SettingsError(
+            f"The value of {name} is empty or not valid.", hint="Use UTF-8 text up to 128 KiB."
+        )
+    own = {
+        **(file.values.get(APPLICATION_SECRETS) or {}),
+        name: Verbatim(value) if first_template(value) else value,
+    }
+    file.completed({**file.values, APPLICATION_SECRETS: own}, vault=False).save()
+    print(f"Set {name} in {file.path}. To apply it, run: bulkhead deploy")
+
+
+def edit() -> None:
+    file = _open()
+    editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
+    memory = os.environ.get(
+        "XDG_RUNTIME_DIR", ""
+    )  # so that the clear text stays off the disk, where possible
+    with tempfile.TemporaryDirectory(dir=memory if os.access(memory, os.W_OK) else None) as directory:
+        draft = Path(directory, file.path.name)
+        draft.write_bytes(file.text.encode())
+        while True:
+            if subprocess.run(["sh", "-c", f"{editor} {shlex.quote(str(draft))}"], check=False).returncode:
+                raise RefusedError(
+                    f"{editor} failed. Nothing was changed.", hint="Set EDITOR to your editor."
+                )
+            try:
+                if not (edited := SecretsFile.at(draft)).values:
+                    raise SettingsError("The file would have no secrets.", hint="The cluster needs them.")
+                break
+            except SettingsError as error:
+                if not sys.stdin.isatty():
+                    raise
+                screen.confirm(f"{error.message} Edit it again?", yes=False)
+    if edited.text == file.text:
+        print("Nothing was changed.")
+        return
+    replace(file, text=edited.text).save()
+    print(f"Saved {file.path}. A deploy applies application_secrets, and a converge applies all.")
