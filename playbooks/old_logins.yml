@@ -67,7 +67,7 @@
           ansible.builtin.include_role:
             name: garage
             tasks_from: old_logins.yml
-          when: inventory_hostname in uploads_hosts[:1] and __may_revoke
+          when: inventory_hostname in (groups | tier_hosts(group='object_stores'))[:1] and __may_revoke
   post_tasks:
     - name: Finish the play
       bulkhead_checkpoint: {end_of_play: true}

@@ -37,7 +37,8 @@ def test_every_group_of_the_playbooks_and_group_vars_has_a_record() -> None:
 
 def test_old_logins_are_revoked_on_every_tier_with_a_login() -> None:
     (play,) = plays_of(FILES / "playbooks/old_logins.yml", FILES)
-    revoked = set(re.findall(r"groups\[(\w+)_group\]", str(play.definition["tasks"][-1])))
+    conditions = " ".join(task["when"] for task in play.definition["tasks"][-1]["block"])
+    revoked = set(re.findall(r"(?:groups\[|group=')(\w+?)(?:_group\]|')", conditions))
     assert revoked == {group for group, tier in TIERS.items() if tier.login}
 
 

@@ -24,8 +24,9 @@ KEY = access_key("power cut")
 def until_power_cut(home, before_start):
     disk, garage = home / "disk", [str(home / "garage"), "--config", str(home / "garage.toml")]
     run("mount", "--mkdir", "--options", "loop", str(home / "image"), str(disk))
-    (disk / "meta").mkdir(exist_ok=True)
-    run(*before_start.replace("/var/lib/garage", str(disk)).split())
+    run("mkdir", "--parents", f"{disk}/data", f"{disk}/meta")
+    for command in before_start:
+        run(*command.replace("/var/lib/garage", str(disk)).split())
     server = subprocess.Popen([*garage, "server"], stderr=subprocess.DEVNULL)
     descriptor = os.open(disk, os.O_RDONLY)
     try:
@@ -47,7 +48,7 @@ def test_acknowledged_files_survive_power_cuts(tmp_path):
     settings = on("host1", "cat /etc/garage.toml").replace("factor = 3", "factor = 1")
     settings = settings.replace("/var/lib/garage", f"{tmp_path}/disk").replace("198.18.59.11", "127.0.0.1")
     (tmp_path / "garage.toml").write_text(re.sub("/(etc|run)/garage", str(tmp_path), settings))
-    before_start = re.search("ExecStartPre=-(.*)", on("host1", "systemctl cat garage"))[1]
+    before_start = re.findall("ExecStartPre=-(.*)", on("host1", "systemctl cat garage"))
     run("mkfs.ext4", "-q", "-b", "4096", str(tmp_path / "image"), "200M")
     with until_power_cut(tmp_path, before_start) as garage:
         id = run(*garage, "node", "id", "--quiet")[:16]

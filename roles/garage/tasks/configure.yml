@@ -5,7 +5,7 @@
       - path: /etc/garage
         directory: true
         mode: "0755"
-      - path: [/var/lib/garage, /var/lib/garage/meta]
+      - path: [/var/lib/garage, /var/lib/garage/data, /var/lib/garage/meta]
         directory: true
         owner: garage
         group: garage

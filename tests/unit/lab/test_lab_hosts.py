@@ -39,7 +39,7 @@ def test_plain_lab_has_the_usual_hosts(state: Path) -> None:
 
 def test_three_hosts_run_the_example_without_vips(state: Path) -> None:
     lab.choose_hosts(state, 3)
-    everywhere = ["load_balancers", "app_servers", "databases", "workers", "brokers"]
+    everywhere = ["load_balancers", "app_servers", "databases", "workers", "brokers", "object_stores"]
     assert groups(state) == {name: ["host1", "host2", "host3"] for name in everywhere} | {
         "builders": ["host3", "host2", "host1"],
         "monitors": ["host2", "host3"],
