@@ -210,9 +210,7 @@ def small_disk(host):
 
 
 def test_full_disks_refuse_uploads_and_lose_none():
-    fill = (
-        "fallocate --length $(($(df --output=avail /var/lib/garage | tail -1) - 100))K /var/lib/garage/filler"
-    )
+    fill = "cd /var/lib/garage && fallocate --length 3G filler && ! head --bytes=1G /dev/zero >>filler"
     with small_disk("host2"), small_disk("host3"):
         healthy_status()
         with uploading("one full disk", pause=0.5) as results:

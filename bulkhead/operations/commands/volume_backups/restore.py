@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import posixpath
+import re
 import shlex
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
@@ -265,7 +266,7 @@ def result(
     if order.in_place:
         skipped = state.get("left") or []
         return [*report, *(f"{path} already existed, and was not changed." for path in skipped)]
-    directory = shlex.quote(shlex.quote(state["directory"]))  # for two shells; users chose the name
+    directory = shlex.quote(re.sub(r"[^\w/.-]", r"\\\g<0>", state["directory"]))  # for two shells
     report += ["Inspect it:", f"  {ssh} sudo ls -l {directory}"]
     if not order.into:
         label = "Replace the live one with it:" if order.path else "Add the files that the volume lacks:"
