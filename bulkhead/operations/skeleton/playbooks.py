@@ -108,6 +108,10 @@ def _play(name: str, *arguments: str, progress: bool, record_in: Path | None = N
         environment.setdefault("ANSIBLE_STDOUT_CALLBACK", "bulkhead_progress")
     # Optional groups may be missing. Preflight checks the required ones, and `converge` checks --limit.
     environment.setdefault("ANSIBLE_HOST_PATTERN_MISMATCH", "ignore")
+    # Under `ulimit -v`, Mitogen hangs if it cannot start its threads, for each of which glibc reserves 64 MB.
+    environment.setdefault("MALLOC_ARENA_MAX", "2")
+    if name == "preflight" and not record_in:
+        environment["ANSIBLE_STRATEGY"] = "linear"  # it connects to no host
     program = Path(sys.executable).parent / "ansible-playbook"
     command = [str(program), str(PLAYBOOKS / f"{name}.yml"), *arguments]
     ansible = subprocess.Popen(command, cwd=project(), env=environment)
