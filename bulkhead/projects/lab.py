@@ -30,6 +30,7 @@ GENERAL_SETTINGS = ("all/lab.yml", "all/drills.yml", "load_balancers/*", "monito
 VIP_OWNERS = {"lb1", "lb2"}  # in inventories/lab
 HOST_MEGABYTES = 4096
 LIGHT_SETTINGS = "inventory/group_vars/all/light.yml"  # in the lab's state
+STORE_SETTINGS = "inventory/group_vars/all/object_store.yml"  # there, it overrides the project's `volumes`
 
 
 def run(action: str, *, volumes: bool = False, hosts: str | None = None) -> int:
@@ -121,8 +122,11 @@ def _write_shared_hosts(state: Path, count: int, previous: str | None) -> None:
     monitors = layout.monitors_for(hosts, described, *groups) if has_monitors else []
     (directory / "hosts.yml").write_text(layout.hosts_file(hosts, described, monitors, groups))
     (directory / "group_vars/all/firewall.yml").write_text("---\nfirewall_enabled: true\n")
+    file = directory.parent / STORE_SETTINGS
+    file.unlink(missing_ok=True)
     if has_store:
-        (directory / "group_vars/all/volumes.yml").write_text("---\nvolumes: []\n")
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text("---\nvolumes: []\n")
 
 
 def _host(number: int) -> dict[str, Any]:

@@ -155,7 +155,12 @@ def _build(settings: Settings, description: Description) -> None:
         steps.append(["compilescss"])
     if "django_tailwind_cli" in apps:
         steps.append(["tailwind", "build"])
-    if "static" in description.application:
+    if files.has_collected_static(settings):
+        description.remark(
+            "The source has its collected static files, so `build` lacks collectstatic, which would replace "
+            "their manifest. Add it if you do not keep them up to date."
+        )
+    elif "static" in description.application:
         steps.append(["collectstatic", "--noinput"])
     if "compressor" in apps and settings.value("COMPRESS_OFFLINE") is True:
         steps.append(["compress"])

@@ -84,6 +84,11 @@ def static(settings: Settings, description: Description) -> None:
     description.application["static"] = Line({"url": url, "directory": str(path)})
 
 
+def has_collected_static(settings: Settings) -> bool:
+    path, layout = directory(settings, "STATIC_ROOT"), settings.layout
+    return path is not None and layout.base / path / "staticfiles.json" in layout.tree.files
+
+
 def uploads(settings: Settings, description: Description) -> None:
     """All servers share a volume, or the environment's bucket. Uploads are never published."""
     layout = settings.layout
@@ -119,9 +124,9 @@ def uploads(settings: Settings, description: Description) -> None:
     urls = (settings.value("MEDIA_URL"), *sorted(settings.texts("MEDIA_URL")))
     if url := next(filter(None, (_url(text, "") for text in urls)), ""):
         description.remark(
-            f"Uploads are private: only the project's views and signed links serve them. "
-            "To let ANYBODY read all of them, "
-            f"add `url: {url}` to `media`."
+            "Uploads are private. With an object store or a bucket, `file.url` is a signed link. On a "
+            "volume, as with one host, it is NOT FOUND unless a view of the project serves it. "
+            f"To let ANYBODY read all of them, add `url: {url}` to `media`."
         )
 
 
