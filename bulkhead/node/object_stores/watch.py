@@ -22,6 +22,8 @@ SILENT_SECONDS = 3  # with the interval, less than rpc_timeout_msec: a request t
 RECONNECT_SECONDS = 10
 VALID_SECONDS = 30  # the proxy refuses writes after this long without a check
 DAY_SECONDS = 86400
+# Garage also keeps writing to a connection that the other side closed before it went silent.
+DISCONNECT = "ss --kill --no-header --tcp state established state close-wait dst"
 
 
 class Link:
@@ -68,15 +70,7 @@ class Watch:
         if not link.poll():
             # If no other member responds either, this host is the slow one.
             if any(other.responded_at > started + 1 for other in self._links.values()):
-                close = [
-                    "ss",
-                    "--kill",
-                    "--no-header",
-                    "state",
-                    "established",
-                    "dst",
-                    f"{link.address}:{RPC_PORT}",
-                ]
+                close = [*DISCONNECT.split(), f"{link.address}:{RPC_PORT}"]
                 if capture(close).stdout:
                     print(f"disconnected {name}, which is silent", flush=True)
             return

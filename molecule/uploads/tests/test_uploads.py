@@ -170,6 +170,13 @@ def test_uploads_continue_without_one_host(fault, host):
     assert_nothing_lost(host)
 
 
+def test_idle_members_disconnect_from_a_host_that_has_shut_down():
+    sockets = f"ss -Htn state established state close-wait dst {ADDRESSES['host3']}:3901"
+    with killed("host3"):
+        wait_until(lambda: not on("host1", sockets) + on("host2", sockets), STALL_SECONDS, "they disconnect")
+    healthy_status()
+
+
 def test_all_hosts_stop_at_once():
     """The page cache survives this. test_power_cut.py cuts a disk's power."""
     with ExitStack() as outage, uploading("all hosts killed", pause=0.1, clients=2) as results:
