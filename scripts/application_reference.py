@@ -44,6 +44,7 @@ TITLES = {
     "Cloud": "`cloud`",
     "ExtraPort": "An entry of `cloud.extra_ports`",
     "HostGroup": "A group of hosts of `cloud`",
+    "SiteLogin": "`site_login`",
     "ReleaseBucket": "`release_s3`",
     "BackupBucket": "`backup_s3`",
     "UploadsBucket": "`uploads_s3`",

@@ -20,15 +20,16 @@ from tests.pebble import Pebble
 
 ROOT = Path(__file__).resolve().parents[1]
 DOMAIN = "shop.example.org"
+SERVERS = {f"bulkhead-tutorial-server{number}": f"198.18.53.1{number}" for number in (1, 2, 3)}
 
 
-def commands(logins: Sequence[str]) -> list[str]:
-    """The tutorial's commands, for these hosts."""
-    page = (ROOT / "docs/tutorial.md").read_text()
+def commands(logins: Sequence[str], name: str = "tutorial.md") -> list[str]:
+    """A page's commands, for these hosts."""
+    page = (ROOT / "docs" / name).read_text()
     text = "".join(re.findall(r"^```sh\n(.*?)^```", page, re.MULTILINE | re.DOTALL)).replace("\\\n", "")
     text = re.sub(r"(?<=--hosts )\S+", ",".join(logins), text)
     assert "203.0.113." not in text, "a command would contact a host outside the lab"
-    return text.splitlines()
+    return [line.partition(" #")[0].rstrip() for line in text.splitlines()]
 
 
 class Reader:
@@ -56,11 +57,13 @@ class Reader:
         path = f"{home}/bin:{programs}:{os.defpath}"
         self.environment = {"HOME": str(home), "PATH": path, "PYTHONPATH": str(home / "packages")}
 
-    def run(self, command: str, *, capture: bool = False) -> subprocess.CompletedProcess[str]:
-        """Answers yes to a few prompts."""
+    def run(
+        self, command: str, *, capture: bool = False, answer: str = "yes"
+    ) -> subprocess.CompletedProcess[str]:
+        """Answers a few prompts."""
         keyboard, terminal = pty.openpty()
         try:
-            os.write(keyboard, b"yes\n" * 5)
+            os.write(keyboard, f"{answer}\n".encode() * 5)
             return subprocess.run(
                 shlex.split(command),
                 cwd=self.directory,

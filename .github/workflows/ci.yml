@@ -35,6 +35,22 @@ jobs:
       - run: make check
       - run: make coverage
 
+  # Installs Bulkhead as an operator does, and runs the commands that need no hosts.
+  controller:
+    strategy:
+      fail-fast: false
+      matrix: {system: [macos-14, macos-15, ubuntu-24.04]}
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 20
+    steps:
+      - *checkout
+      - run: |
+          pipx install .
+          bulkhead new "$RUNNER_TEMP/cluster" && cd "$RUNNER_TEMP/cluster"
+          bulkhead --env production secrets
+          bulkhead secrets.rekey
+          bulkhead --env production check
+
   # These run as root on a self-hosted runner, so they skip pull requests.
   test:
     if: vars.LAB_RUNNER != '' && github.event_name == 'push'

@@ -128,6 +128,17 @@ def dump(_context: Context, file: str) -> None:
         operate(inventory, connections, Path(file).expanduser())
 
 
+@operation(file="A file of `pg_dump --format=custom`.", no_backup="Skip the backup of the current data.")
+def load(
+    _context: Context, file: str, no_backup: bool = False, yes: bool = False, dry_run: bool = False
+) -> None:
+    """Replace the application's database with a dump."""
+    from bulkhead.operations.commands.restore.load import operate
+
+    with session("db.load", yes, dry_run) as run:
+        operate(*run, Path(file).expanduser(), backup=not no_backup)
+
+
 collection = Collection(
-    "db", switchover, patch, reinit, backup, import_database, restore, drill, promote, copy, shell, dump
+    "db", switchover, patch, reinit, backup, import_database, restore, drill, promote, copy, shell, dump, load
 )

@@ -14,7 +14,10 @@ from bulkhead.terminal import screen
 PIN = project_file.NAME
 WITHOUT = ("new", "inspect", "up", "down")  # commands that need no environment
 # Commands that ignore the environment, with the names that they accept for it.
-FIXED = {"new": (), "app.inspect": (), "lab.up": (places.LAB,), "lab.down": (places.LAB,)}
+FIXED: dict[str, tuple[str, ...]] = {
+    **dict.fromkeys(("new", "app.inspect", "environment.add", "secrets.rekey"), ()),
+    **dict.fromkeys(("lab.up", "lab.down"), (places.LAB,)),
+}
 
 
 def choose(name: str | None, commands: Sequence[str]) -> str | None:
@@ -38,7 +41,7 @@ def choose(name: str | None, commands: Sequence[str]) -> str | None:
         os.environ.update(places.lab_environment())
     elif name is not None:
         os.environ["ANSIBLE_INVENTORY"] = places.ansible_inventory(name)
-    if name and (default or name != places.LAB) and "new" not in commands:
+    if name and (default or name != places.LAB) and {"new", "environment.add"}.isdisjoint(commands):
         screen.work_on(name)
     return name
 

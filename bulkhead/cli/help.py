@@ -15,6 +15,7 @@ UNUSABLE_FLAGS = ("h", "-")
 
 # The placeholder of an option's value or of an operand, where that is not its own name.
 PLACEHOLDERS = {
+    "allow": "ADDRESSES",
     "app": "SOURCE",
     "app-directory": "DIRECTORY",
     "bake": "SECONDS",
@@ -48,6 +49,7 @@ PLACEHOLDERS = {
     "without-lock": "REASON",
 }
 COMMAND_PLACEHOLDERS = {
+    ("deploy", "source"): "DIRECTORY",
     ("converge", "limit"): "PATTERN",
     ("db.restore", "into"): "HOST",
     ("drill", "what"): "FAULT",
@@ -111,6 +113,12 @@ EXAMPLES = {
     "repos.move": "ann/project volume2",
     "rollback": "3bf4cdf9b437",
     "secrets": "--rotate",
+    "environment.add": "staging --hosts debian@203.0.113.21",
+    "maintenance.on": "--allow 203.0.113.7",
+    "maintenance.off": "",
+    "db.load": "shop.dump",
+    "secrets.rekey": "",
+    "secrets.replace-ca": "--dry-run",
     "secrets.edit": "",
     "secrets.set": "EMAIL_URL",
     "settings": "",

@@ -78,6 +78,7 @@ def dashboard(
     no_migrate="Skip the migrations and the post-deploy command.",
     skip=SKIP,
     ref="Build this branch, tag or commit of the source.",
+    source="Build this directory instead of application.source, as in CI.",
 )
 def deploy(
     _context: Context,
@@ -94,6 +95,7 @@ def deploy(
     no_migrate: bool = False,
     skip: str | None = None,
     ref: str | None = None,
+    source: str | None = None,
 ) -> None:
     """Deploy a release in batches, without downtime."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -108,7 +110,16 @@ def deploy(
         "no_migrate": no_migrate or None,
     }
     request = DeployRequest(
-        "deploy", release, resume, options, yes=yes, dry_run=dry_run, as_json=json, skip=skip, ref=ref
+        "deploy",
+        release,
+        resume,
+        options,
+        yes=yes,
+        dry_run=dry_run,
+        as_json=json,
+        skip=skip,
+        ref=ref,
+        source=source,
     )
     with connected() as (inventory, connections):
         connections.fail_fast = True

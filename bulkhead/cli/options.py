@@ -34,7 +34,7 @@ NEEDS = {
 }
 # A command's option, and those that it overrides.
 EXCLUDES: dict[str, dict[str, tuple[str, ...]]] = {
-    "deploy": {"ref": ("release", "resume")},
+    "deploy": dict.fromkeys(("ref", "source"), ("release", "resume")),
     "dashboard": {"grafana": ("port",)},
     "db.restore": {"into": ("resume", "back", "no-backup"), "remove": ("to",)},
     "recover": {"database-only": ("revision",)},

@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from invoke.context import Context
 
 from bulkhead.terminal.screen import operation
+
+ENVIRONMENT_HELP: dict[str, Any] = {
+    "domain": "The site's DNS names, comma-separated. They get certificates from Let's Encrypt.",
+    "network": "Network between the hosts, such as 10.0.0.0/16. Default: their shared private one.",
+    "uploads": "Bucket for the application's uploads, as https://ENDPOINT/BUCKET.",
+    "yes": "Trust unknown SSH host keys without asking.",
+    "notify": "Who gets alerts: an email address, a webhook's URL, or slack, webhook or pagerduty.",
+    "smtp": "Mail server for --notify, as [USER@]HOST[:PORT].",
+}
 
 
 @operation(
     directory="The project's directory. It must be new or empty.",
     hosts="1 or 3 empty Debian hosts, as comma-separated [USER@]HOST[:PORT]. Default: an example to edit.",
-    domain="The site's DNS names, comma-separated. They get certificates from Let's Encrypt.",
     app="Directory or Git URL of a Django project. Default: a small example.",
     app_directory="Subdirectory of --app that contains the project, if there are several.",
-    network="Network between the hosts, such as 10.0.0.0/16. Default: their shared private one.",
-    uploads="Bucket for the application's uploads, as https://ENDPOINT/BUCKET.",
-    yes="Trust unknown SSH host keys without asking.",
-    notify="Who gets alerts: an email address, a webhook's URL, or slack, webhook or pagerduty.",
-    smtp="Mail server for --notify, as [USER@]HOST[:PORT].",
+    **ENVIRONMENT_HELP,
 )
 def new(
     _context: Context,
@@ -38,7 +44,31 @@ def new(
     operate(Request(directory, hosts, domain, app, app_directory, network, uploads, yes, notify, smtp))
 
 
-new.short_flags = {"hosts": []}  # -h is help
+@operation(
+    name="The environment's name, such as staging.",
+    hosts="1 or 3 empty Debian hosts, as comma-separated [USER@]HOST[:PORT].",
+    **ENVIRONMENT_HELP,
+)
+def add_environment(
+    _context: Context,
+    name: str,
+    hosts: str | None = None,
+    domain: str | None = None,
+    network: str | None = None,
+    uploads: str | None = None,
+    yes: bool = False,
+    notify: str | None = None,
+    smtp: str | None = None,
+) -> None:
+    """Add an environment to the project, with its own hosts and secrets."""
+    from bulkhead.config.places import project
+    from bulkhead.projects.new import run
+
+    request = run.Request(str(project()), hosts, domain, None, None, network, uploads, yes, notify, smtp)
+    run.add_environment(name, request)
+
+
+add_environment.short_flags = new.short_flags = {"hosts": []}  # -h is help
 
 
 @operation(

@@ -6,6 +6,7 @@ from invoke.collection import Collection
 from invoke.context import Context
 
 from bulkhead.cli import project
+from bulkhead.cli.session import session
 from bulkhead.terminal.screen import operation
 
 
@@ -17,7 +18,7 @@ def settings(_context: Context, json: bool = False) -> None:
     show(as_json=json)
 
 
-@operation(name="A name of application.secrets.")
+@operation(name="A name of application.secrets, or site_password.")
 def set_secret(_context: Context, name: str) -> None:
     """Set one of the application's secrets, from a prompt or a pipe."""
     from bulkhead.projects.vault import set_secret as operate
@@ -33,5 +34,23 @@ def edit(_context: Context) -> None:
     operate()
 
 
-secrets = Collection("secrets", edit, set=set_secret)
+@operation()
+def rekey(_context: Context) -> None:
+    """Change the vault password of all environments."""
+    from bulkhead.projects.rekey import operate
+
+    operate()
+
+
+@operation()
+def replace_ca(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
+    """Replace the cluster's CA and all host certificates."""
+    from bulkhead.operations.commands.converge.run import converge
+    from bulkhead.projects.authority import replace
+
+    with session("secrets.replace-ca", yes, dry_run) as (started, _):
+        replace(started, lambda: converge(None))
+
+
+secrets = Collection("secrets", edit, rekey, replace_ca, set=set_secret)
 secrets.add_task(project.secrets, "generate", default=True)  # `bulkhead secrets`

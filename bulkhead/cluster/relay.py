@@ -10,7 +10,7 @@ import socket
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import IO
+from typing import IO, Protocol
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Host
@@ -18,6 +18,10 @@ from bulkhead.errors import HostError
 
 LIMIT_SECONDS = 7 * 86400.0
 POLL_SECONDS = 1.0
+
+
+class Writer(Protocol):
+    def run(self, receive: Callable[[bytes], object], input: str | IO[bytes], /) -> None: ...
 
 
 @dataclass(frozen=True)
@@ -38,7 +42,7 @@ class _ReaderExitedError(Exception):
     """Not an OSError, which would count as a lost connection to the writer."""
 
 
-def relay(writer: End, reader: End, progress: Callable[[int], None]) -> int:
+def relay(writer: Writer, reader: End, progress: Callable[[int], None]) -> int:
     """Returns the number of bytes once both commands have succeeded, or raises the error of the first that
     failed. `progress` is called with the bytes so far, also while only the reader still works."""
     ours, theirs = socket.socketpair()

@@ -7,7 +7,8 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, Field, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config.schema import Model, NonNegative, form
+from bulkhead.config import backups
+from bulkhead.config.schema import Model, NonNegative, Port, form
 from bulkhead.config.tiers import TIERS
 
 GROUPS = tuple(group for group, tier in TIERS.items() if tier.prefix)  # in the order of their addresses
@@ -54,7 +55,9 @@ class ReleaseBucket(Model):
     """A bucket with releases."""
 
     bucket: BucketName = Field(description="Name of the bucket.", examples=["example-releases"])
-    region: Region = Field(description="Region of the bucket.", examples=["eu-central-1"])
+    region: backups.Region = Field(description="Region of the bucket.", examples=["eu-central-1"])
+    endpoint: backups.Endpoint | None = Field(None, description="Host of the service, if it is not AWS.")
+    port: Port = Field(443, description="Port of the service. It must use HTTPS.")
 
 
 class HostGroup(Model):

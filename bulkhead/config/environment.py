@@ -10,7 +10,9 @@ from pydantic_core import PydanticCustomError
 from bulkhead.config.application import HeaderName, HostName
 from bulkhead.config.backups import BackupBucket, UploadsBucket
 from bulkhead.config.cloud import Cloud, ReleaseBucket
+from bulkhead.config.forms import ProjectPath
 from bulkhead.config.schema import Model, Name, NonNegative, Positive, Text, form
+from bulkhead.config.site import SiteLogin
 
 
 def _parsed_by(parse: Callable[[str], Any], meaning: str) -> AfterValidator:
@@ -143,6 +145,13 @@ class Environment(Lenient):
         examples=["[{name: public1, address: 192.0.2.101, kind: public, owner: lb1}]"],
     )
     public_names: tuple[HostName, ...] = Field((), description="DNS names of the public addresses.")
+    redirect_other_names: Annotated[bool, Field(strict=True)] = Field(
+        False, description="Redirects the other `public_names` to the first, except those of a pool's route."
+    )
+    site_login: SiteLogin | None = Field(None, description="A password for the whole site, as for staging.")
+    maintenance_page: ProjectPath | None = Field(
+        None, description="Your HTML file for maintenance mode.", examples=["maintenance.html"]
+    )
     floating_ip_script: Text | None = Field(
         None,
         description="Your script that asks the provider to move a public VIP to its owner.",
@@ -229,7 +238,9 @@ class HostVariables(Lenient):
     ansible_host: SshAddress = Field(description="SSH address of the host.")
     ansible_port: SshPort = Field(22, description="SSH port of the host.")
     ansible_user: SshUser = Field("bulkhead", description="SSH user. It needs sudo.")
-    node_address: Address = Field(description="IP address of the host for the other hosts.")
+    node_address: Address = Field(
+        description="IP address of the host for the other hosts. Default: `ansible_host`."
+    )
     node_memory_megabytes: Positive = Field(
         description="Memory of the host. Preflight compares it with the application's limits."
     )

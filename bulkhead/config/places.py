@@ -41,6 +41,7 @@ def source(name: str) -> Path:
 
 
 LAB = "lab"
+RESERVED = ("shared", LAB, "lab-volumes")  # in inventories/, and not environments
 LAB_LAYOUT = "layout"  # in the lab's state: the environment of a lab with a custom set of hosts
 NO_HOSTS = "---\n# Ansible reads group_vars only beside a file like this.\nall:\n  hosts: {}\n"
 
@@ -48,9 +49,7 @@ NO_HOSTS = "---\n# Ansible reads group_vars only beside a file like this.\nall:\
 def environments() -> list[Path]:
     """The project's environments. `shared` holds their common variables."""
     directories = (project() / "inventories").glob("*/")
-    return sorted(
-        directory for directory in directories if directory.name not in ("shared", LAB, "lab-volumes")
-    )
+    return sorted(directory for directory in directories if directory.name not in RESERVED)
 
 
 def sources(environment: str) -> list[Path]:

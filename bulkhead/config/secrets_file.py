@@ -94,7 +94,7 @@ class SecretsFile:
         If it has single encrypted values, the new values are encrypted singly too."""
         if not self.is_vault and self.has_encrypted_values:
             vault = False
-            new = [text for text in _texts(full) if not isinstance(text, Encrypted)]
+            new = [text for text in _texts(full) if text and not isinstance(text, Encrypted)]
             new = [text for text in new if text not in set(_texts(self.values))]
             full = _replaced(
                 full,

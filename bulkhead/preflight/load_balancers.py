@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
+from bulkhead.config import site
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.preflight.cluster import Cluster
@@ -14,7 +15,7 @@ def check(cluster: Cluster) -> list[Problem]:
         return []
     if not isinstance(vips, list) or not all(isinstance(vip, Mapping) for vip in vips):
         return []
-    problems = list(_public_hosts(cluster, has_vips=bool(vips)))
+    problems = [*_site(cluster), *_public_hosts(cluster, has_vips=bool(vips))]
     if all(vip.get("kind") == "public" for vip in vips):
         problems += _local_haproxy(cluster, has_vips=bool(vips))
     if not vips:
@@ -24,6 +25,18 @@ def check(cluster: Cluster) -> list[Problem]:
         hint = "Remove it." if vips else "Add the floating IP to virtual_addresses (docs/floating-ips.md)."
         problems.append(Problem(cluster.where("floating_ip_script", script), message, str(script), hint))
     return problems
+
+
+def _site(cluster: Cluster) -> Iterator[Problem]:
+    if (login := cluster.variable("site_login")) and not cluster.variable(site.PASSWORD):
+        hint = f"Run: bulkhead secrets.set {site.PASSWORD}"
+        yield Problem(cluster.where("site_login", login), "it has no password", site.PASSWORD, hint)
+    if isinstance(page := cluster.variable("maintenance_page"), str):
+        try:
+            site.project_page(page)
+        except ValueError as error:
+            hint = f"Use an HTML file of up to {site.MAX_PAGE_BYTES:,} bytes."
+            yield Problem(cluster.where("maintenance_page", page), str(error), page, hint)
 
 
 def _public_hosts(cluster: Cluster, *, has_vips: bool) -> Iterator[Problem]:

@@ -61,9 +61,7 @@ def created(root: Path, files: Mapping[str, str]) -> Iterator[None]:
     try:
         with _writing(root):
             shutil.copytree(FILES / "examples/hello/inventory", root / "inventories/shared")
-            for name, text in files.items():
-                (root / name).parent.mkdir(parents=True, exist_ok=True)
-                (root / name).write_text(text, encoding="utf-8")
+            write(root, files)
             replace_private(root / VAULT_PASSWORD, secrets.token_urlsafe(32) + "\n")
             yield
     except BaseException:
@@ -71,6 +69,13 @@ def created(root: Path, files: Mapping[str, str]) -> Iterator[None]:
             for entry in root.iterdir():
                 (shutil.rmtree if entry.is_dir() else os.unlink)(entry)
         raise
+
+
+def write(root: Path, files: Mapping[str, str]) -> None:
+    with _writing(root):
+        for name, text in files.items():
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
+            (root / name).write_text(text, encoding="utf-8")
 
 
 @contextlib.contextmanager

@@ -11,7 +11,7 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-from bulkhead.config import inventory
+from bulkhead.config import inventory, site
 from bulkhead.config.ansible_values import Verbatim, first_template
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets import APPLICATION_SECRETS
@@ -36,7 +36,7 @@ def set_secret(name: str) -> None:
             "A value on the command line stays in your shell's history.",
             hint=f"Run: bulkhead secrets.set {name}",
         )
-    if name not in (names := inventory.load().application.get("secrets") or ()):
+    if name != site.PASSWORD and name not in (names := inventory.load().application.get("secrets") or ()):
         raise SettingsError(
             f"{name} is not in application.secrets ({listed(names)}).",
             hint="Add it there first. For the cluster's own secrets, run: bulkhead secrets.edit",
@@ -55,20 +55,18 @@ def set_secret(name: str) -> None:
         raise SettingsError(
             f"The value of {name} is empty or not valid.", hint="Use UTF-8 text up to 128 KiB."
         )
-    own = {
-        **(file.values.get(APPLICATION_SECRETS) or {}),
-        name: Verbatim(value) if first_template(value) else value,
-    }
-    file.completed({**file.values, APPLICATION_SECRETS: own}, vault=False).save()
-    print(f"Set {name} in {file.path}. To apply it, run: bulkhead deploy")
+    change: dict[str, object] = {name: Verbatim(value) if first_template(value) else value}
+    if name != site.PASSWORD:
+        change = {APPLICATION_SECRETS: (file.values.get(APPLICATION_SECRETS) or {}) | change}
+    file.completed(file.values | change, vault=False).save()
+    command = "converge" if name == site.PASSWORD else "deploy"
+    print(screen.typed_again(f"Set {name} in {file.path}. To apply it, run: bulkhead {command}"))
 
 
 def edit() -> None:
     file = _open()
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
-    memory = os.environ.get(
-        "XDG_RUNTIME_DIR", ""
-    )  # so that the clear text stays off the disk, where possible
+    memory = os.environ.get("XDG_RUNTIME_DIR", "")  # keeps the clear text off the disk
     with tempfile.TemporaryDirectory(dir=memory if os.access(memory, os.W_OK) else None) as directory:
         draft = Path(directory, file.path.name)
         draft.write_bytes(file.text.encode())

@@ -73,6 +73,7 @@ class Code(Enum):
     host_endpoint_failing = WARNING, LB, "One load balancer's own public address fails, and others serve"
     dead_host_in_dns = CRITICAL, LB, "A load balancer does not serve, and is not known to have left DNS"
     dns_failover_failing = WARNING, LB, "DNS failover cannot read or change the records"
+    maintenance_mode = WARNING, LB, "Users get the maintenance page"
     load_balancer_drained = WARNING, LB, "A load balancer's health URL fails on purpose"
     haproxy_unresponsive = WARNING, LB, "HAProxy runs but fails its health check"
     haproxy_api_unresponsive = WARNING, LB, "HAProxy's runtime API does not respond"

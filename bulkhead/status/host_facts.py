@@ -143,6 +143,7 @@ class HostFacts:
     firewall: bool | None = None  # collected only where the inventory enables it
     dns_failover: Mapping[str, Any] = field(default_factory=dict)  # see dns_records.reconcile()
     object_store: garage.GarageMember | None = None
+    maintenance_mode: bool = False
 
     @property
     def outdated(self) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import http.client
 import os
 import ssl
@@ -40,7 +41,7 @@ def ask(inventory: Inventory, address: VirtualAddress) -> Answer:
         connection = _connected(inventory, address.address, name)
         # With `Prefer`, the load balancer does not hold the request during a database failover.
         headers = {"Host": host, "User-Agent": "bulkhead-status", "Prefer": "wait=0"}
-        connection.request("GET", path, headers=headers)
+        connection.request("GET", path, headers=headers | operator_headers(inventory))
         response = connection.getresponse()
         code: int | None = response.status
         location = response.headers.get("Location")
@@ -49,6 +50,12 @@ def ask(inventory: Inventory, address: VirtualAddress) -> Answer:
     except (OSError, http.client.HTTPException) as error:
         code, problem = None, _describe_error(error)
     return Answer(code, round((time.monotonic() - started) * 1000), problem, stated)
+
+
+def operator_headers(inventory: Inventory) -> dict[str, str]:
+    """With these, a request passes maintenance mode and `site_login` (templates/haproxy/users.cfg.j2)."""
+    secret = f"pass:{inventory.variables.get('haproxy_stats_password')}"
+    return {"X-Bulkhead-Pass": hashlib.sha256(secret.encode()).hexdigest()}
 
 
 def _connected(inventory: Inventory, address: str, name: str) -> Connection:
@@ -84,7 +91,8 @@ def client_context(inventory: Inventory, ca_directory: str | None = None) -> ssl
     """Trusts the system's CAs, a private ACME CA, and the cluster's CA or the one that BULKHEAD_CA names."""
     context = ssl.create_default_context(capath=ca_directory)
     authority = _chosen_ca() or inventory.variables.get("pki_ca_certificate")
-    for roots in (authority, inventory.variables.get("acme_ca_certificate")):
+    others = map(inventory.variables.get, ("pki_second_ca_certificate", "acme_ca_certificate"))
+    for roots in (authority, *others):
         if isinstance(roots, str) and "BEGIN CERTIFICATE" in roots:
             context.load_verify_locations(cadata=roots)
     return context

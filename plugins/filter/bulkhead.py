@@ -21,6 +21,7 @@ from bulkhead.config.logins import previous_logins
 from bulkhead.config.memory import APPLICATION, divide
 from bulkhead.config.places import project_script
 from bulkhead.config.schema import plain
+from bulkhead.config.site import project_page
 from bulkhead.config.sizes import BEAT_MEGABYTES, HostCapacity, nodes_of, peak
 from bulkhead.config.tiers import TIERS
 
@@ -119,6 +120,6 @@ class FilterModule:
     def filters(self) -> dict[str, Callable[..., Any]]:
         filters = {
             function.__name__: (_of_application if function in shape.OF_APPLICATION else _filter)(function)
-            for function in (*shape.FILTERS, previous_logins, project_program, project_script)
+            for function in (*shape.FILTERS, previous_logins, project_page, project_program, project_script)
         }
         return filters | {"memory_share": memory_share, "node_servers": _filter(node_servers)}

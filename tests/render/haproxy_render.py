@@ -8,6 +8,7 @@ from typing import Any
 
 import jinja2
 import yaml
+from ansible.plugins.filter.core import b64encode, flatten, get_hash
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -32,7 +33,9 @@ def render(template: str, inputs: dict[str, Any]) -> str:
         undefined=jinja2.StrictUndefined,
         keep_trailing_newline=True,
     )
-    environment.filters.update(filters.FilterModule().filters())
+    environment.filters.update(
+        filters.FilterModule().filters(), b64encode=b64encode, flatten=flatten, hash=get_hash
+    )
     defaults = yaml.safe_load((ROOT / "roles/haproxy/defaults/main.yml").read_text())
     return environment.get_template(template).render(
         {"ansible_managed": "rendered by a test", **defaults, **inputs}

@@ -16,6 +16,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from bulkhead.config.site import MAX_PAGE_BYTES
 from bulkhead.node.load_balancers import hand_over
 from bulkhead.operations.commands.maintenance import load_balancers as upkeep
 
@@ -145,6 +146,10 @@ CASES = {
         haproxy_file_urls=["/static/", "/media/"],
         haproxy_certificates=[{"name": "first"}, {"name": "second"}],
         haproxy_site_name="Alice's <forge>",
+        haproxy_redirected_names=["www.example.org"],
+        haproxy_site_login={"user": "team", "open_paths": ["/webhooks/"]},
+        haproxy_site_password="it's",
+        haproxy_maintenance_file="page.html",
     ),
 }
 
@@ -174,8 +179,9 @@ def write(directory: Path, case: str, given: dict[str, Any]) -> None:
     for name in ("pki", "maps", "certificates"):
         (root / name).mkdir(parents=True)
     (root / "hold.lua").write_text((haproxy_render.ROOT / "roles/haproxy/files/hold.lua").read_text())
-    for name in ("client", "drain", "path", "repository"):
+    for name in ("client", "drain", "maintenance", "path", "repository"):
         (root / f"maps/{name}.map").touch()
+    (root / "maintenance.html").write_text("x" * MAX_PAGE_BYTES)
     certificate, key = pair()
     (root / "pki/node.crt").write_text(certificate)
     (root / "pki/node.key").write_text(key)

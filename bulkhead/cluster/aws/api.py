@@ -60,14 +60,21 @@ _CREDENTIALS = (
     "Log in, for example with `aws sso login`, or set AWS_PROFILE. "
     "`aws sts get-caller-identity` shows who you are."
 )
+# Many services reject the checksums that boto3 adds by default.
+_OTHER_S3 = Config(
+    s3={"addressing_style": "path"},
+    request_checksum_calculation="when_required",
+    response_checksum_validation="when_required",
+)
 LONGEST_REASON = 300  # a refusal ends with an encoded message of a kilobyte
 
 
 class Api:
     """Clients for one region. Threads can share it."""
 
-    def __init__(self, region: str) -> None:
-        self.region = region
+    def __init__(self, region: str, url: str | None = None) -> None:
+        """`url`: that of another provider's S3 service."""
+        self.region, self._url = region, url
         self._clients: dict[str, Any] = {}
         self._client_lock = threading.Lock()
 
@@ -149,8 +156,11 @@ class Api:
                     retries={"mode": "standard", "total_max_attempts": TRIES},
                     max_pool_connections=16,
                 )
+                config = config.merge(_OTHER_S3) if self._url else config
                 try:
-                    self._clients[service] = boto3.client(service, region_name=self.region, config=config)
+                    self._clients[service] = boto3.client(
+                        service, region_name=self.region, endpoint_url=self._url, config=config
+                    )
                 except BotoCoreError as error:
                     raise _unconnected(error) from error
             return self._clients[service]

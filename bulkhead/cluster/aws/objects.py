@@ -12,8 +12,8 @@ from bulkhead.errors import FailedError
 
 
 class Objects:
-    def __init__(self, bucket: str, region: str) -> None:
-        self._bucket, self._api = bucket, Api(region)
+    def __init__(self, bucket: str, region: str, url: str | None = None) -> None:
+        self._bucket, self._api = bucket, Api(region, url)
 
     def has(self, name: str) -> bool:
         return self._api.known("s3", "head_object", Bucket=self._bucket, Key=name) is not None

@@ -77,6 +77,12 @@ def public_drained(_settings: Settings) -> bool:
     return DRAIN_MAP.exists() and bool(DRAIN_MAP.read_text().strip())
 
 
+def maintenance_mode(_settings: Settings) -> bool:
+    """Whether users get the maintenance page (load_balancers/haproxy_maintenance.py)."""
+    file = DRAIN_MAP.with_name("maintenance.map")
+    return file.exists() and bool(file.read_text().strip())
+
+
 def dns_failover(_settings: Settings) -> dict[str, Any]:
     """The state of the records (dns_records.reconcile). Empty if the service does not run."""
     return dict(json.loads(DNS_STATE.read_text())) if DNS_STATE.exists() else {}

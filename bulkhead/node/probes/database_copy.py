@@ -1,4 +1,4 @@
-"""Runs on a database host, as the user postgres: one step of `bulkhead db.copy`.
+"""Runs on a database host, as the user postgres: one step of `bulkhead db.copy` or `db.load`.
 
 `export` runs on the temporary copy in the source environment, all other steps in the target environment.
 main() prints the step's result as JSON, or the reason for a failure on standard error.
@@ -162,6 +162,12 @@ def adopt(owner: str) -> None:
     with session(INCOMING) as incoming:
         incoming.run("REASSIGN OWNED BY {} TO {}", INCOMING, owner)
         incoming.run("DROP OWNED BY {}", INCOMING)  # only its grants are left
+        # Providers keep extensions in a schema such as heroku_ext, which their search_path has.
+        if schemas := sorted(
+            {schema for _, schema, _ in incoming.query(EXTENSIONS)} - {"public", "pg_catalog"}
+        ):
+            path = '"$user", public' + ", {}" * len(schemas)
+            incoming.run(f"ALTER DATABASE {{}} SET search_path = {path}", INCOMING, *schemas)
         incoming.run("ANALYZE")
 
 

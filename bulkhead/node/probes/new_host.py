@@ -23,6 +23,7 @@ CONNECT_SECONDS = 3
 MEMORY_LIMITS = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
 # Other hosts cannot reach the bridges of containers and virtual machines.
 LOCAL_INTERFACE = re.compile(r"lo$|docker|br-|podman|cni|virbr|lx[cd]br")
+PUBLIC_KEY = re.compile(r"(?!\s*#).*\b(ssh|ecdsa)-\S+ +AAAA")
 
 
 def output(*command: str) -> str:
@@ -37,6 +38,15 @@ def memory_megabytes() -> int:
     return min(sizes) // 2**20
 
 
+def login_keys() -> list[str]:
+    """The SSH keys of the account that ran sudo, if they are where the role base manages them."""
+    try:
+        text = Path("/home", os.environ["SUDO_USER"], ".ssh/authorized_keys").read_text(errors="replace")
+    except (KeyError, OSError):
+        return []
+    return sorted({line.strip() for line in text.splitlines() if PUBLIC_KEY.match(line)})
+
+
 def facts() -> dict[str, Any]:
     system = dict(re.findall(r'(?m)^(\w+)="?([^"\n]*)', Path("/etc/os-release").read_text()))
     routes = json.loads(output("ip", "-4", "-json", "route"))
@@ -48,6 +58,7 @@ def facts() -> dict[str, Any]:
         "is_managed": Path("/var/lib/bulkhead").is_dir(),
         "memory_megabytes": memory_megabytes(),
         "free_disk_gigabytes": shutil.disk_usage("/var").free // 10**9,
+        "login_keys": login_keys(),
         "ports": sorted({int(listener.rpartition(":")[2]) for listener in listeners}),
         "mounts": [line.split()[1] for line in Path("/proc/mounts").read_text().splitlines()],
         "interfaces": {

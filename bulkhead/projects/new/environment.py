@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network
@@ -26,6 +27,7 @@ class NewHost:
     public_address: str
     memory_megabytes: int
     has_uploads_mount: bool
+    login_keys: Sequence[str] = ()
 
     def variables(self) -> dict[str, Any]:
         """For hosts.yml, without those that have their default."""
@@ -46,6 +48,11 @@ class Environment:
     bucket: Mapping[str, Any] | None
     receiver: Mapping[str, Any] | None = None
     more_groups: Sequence[str] = ()  # the object store, if the uploads go there
+    name: str = NAME
+
+    @property
+    def directory(self) -> str:
+        return f"inventories/{self.name}"
 
     @property
     def hosts(self) -> dict[str, NewHost]:
@@ -72,19 +79,36 @@ class Environment:
         """By path in the project."""
         hosts = {name: member.variables() for name, member in self.hosts.items()}
         return {
-            f"{DIRECTORY}/hosts.yml": layout.hosts_file(
+            f"{self.directory}/hosts.yml": layout.hosts_file(
                 hosts, self.application, self.monitors, self.more_groups
             ),
-            f"{DIRECTORY}/group_vars/all/environment.yml": "\n".join(self._settings()) + "\n",
+            f"{self.directory}/group_vars/all/environment.yml": "\n".join(self._settings()) + "\n",
+            f"{self.directory}/group_vars/all/operators.yml": "\n".join(self._operators()) + "\n",
         }
 
+    def _operators(self) -> Iterator[str]:
+        """The keys that can log in now. If the hosts differ, one list would grant or revoke access."""
+        yield from ("---", "# Who can log in, with sudo. A converge removes all other keys (docs/team.md).")
+        (user, keys), *others = {(member.user, tuple(member.login_keys)) for member in self.members}
+        if others or not keys:
+            yield "base_operators: []  # until you list an account, its keys stay as they are"
+            return
+        yield from ("base_operators:", f"  - name: {json.dumps(user)}", "    keys:")
+        for key in keys:
+            yield f"      - {'!unsafe ' * ('{' in key)}{json.dumps(key, ensure_ascii=False)}"
+
     def _settings(self) -> Iterator[str]:
-        yield from ("---", f"environment_name: {NAME}")
+        yield from ("---", f"environment_name: {self.name}")
         yield "firewall_enabled: true  # only SSH and the site's ports are public"
         if self.domains:
             yield f"public_names: {layout.inline(list(self.domains))}"
             yield "acme_enabled: true  # certificates from Let's Encrypt; this accepts its terms of service"
             yield "haproxy_hsts_seconds: 300  # browsers insist on HTTPS; raise it to 31536000 later"
+        if len(self.domains) > 1:
+            yield f"redirect_other_names: false  # true: they redirect to {self.domains[0]}"
+        if self.name != NAME:
+            yield "# site_login: {user: team}  # asks visitors for a password (docs/staging.md)"
+            yield f"# database_copy_from: [{NAME}]  # lets `db.copy` replace this environment's data"
         if self.monitors:
             receivers = {RECEIVER: dict(self.receiver)} if self.receiver else {}
             yield f"monitor_receivers: {layout.inline(receivers)}  # who gets the alerts (docs/monitoring.md)"
@@ -122,7 +146,7 @@ class Environment:
         if len(self.members) > 1 and len(self.monitors) < 2:
             yield f"Without two monitors, a dead host may go unnoticed. {self.monitor_requirement}"
         if self.receiver:
-            yield f"After the converge, test the notifications: bulkhead --environment {NAME} alerts.test"
+            yield f"After the converge, test the notifications: bulkhead --env {self.name} alerts.test"
         else:
             yield "Nobody is notified of failures until you set up a receiver (docs/monitoring.md)."
         if self.domains and len(self.members) > 1:

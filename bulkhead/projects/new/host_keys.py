@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from base64 import b64encode
 from collections.abc import Sequence
 
 import paramiko
@@ -41,6 +42,15 @@ def confirm(hosts: Sequence[Host], connections: Connections, *, yes: bool) -> No
     screen.confirm("Trust them?", yes=yes)
     for host, key in unknown:
         _record(route_to(host), key)
+
+
+def trusted(hosts: Sequence[Host]) -> str:
+    """Their lines for a known_hosts file, from those of this machine."""
+    return "".join(
+        f"{record.marker} {route.names[0]} {record.key_type} {b64encode(record.key).decode()}\n".lstrip()
+        for route in map(route_to, hosts)
+        for record in records_of(route.names, route.known_hosts)
+    )
 
 
 def _unknown_key(host: Host) -> paramiko.PKey | None:

@@ -135,7 +135,7 @@ def first_connected(
             # The next choice would silently move the cluster's traffic to a public network.
             break
     raise RefusedError(
-        "\n- ".join(["The hosts cannot reach each other. No project was created.", *failures]),
+        "\n- ".join(["The hosts cannot reach each other. Nothing was created.", *failures]),
         hint="Attach them to one private network, and allow all traffic between them in the provider's "
         "firewall or security group. Check the hosts' own firewalls too.",
     )

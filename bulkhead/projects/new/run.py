@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import shutil
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -13,9 +14,10 @@ import yaml
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.ssh_settings import route_to
-from bulkhead.config import places, project_file, secrets, uploads
+from bulkhead.config import places, project_file, secrets, secrets_file, uploads
 from bulkhead.config.filers import path_of
 from bulkhead.config.inventory import Host
+from bulkhead.config.schema import Model, Name, problems_with
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.skeleton import playbooks
 from bulkhead.projects import files as project
@@ -23,7 +25,9 @@ from bulkhead.projects.inspection import run as inspection
 from bulkhead.projects.inspection.files import UPLOADS
 from bulkhead.projects.layout import can_use_object_store, monitors_for, needed_memory
 from bulkhead.projects.new import host_keys, network, options, survey
-from bulkhead.projects.new.environment import DIRECTORY, NAME, RECEIVER, Environment, NewHost
+from bulkhead.projects.new.environment import NAME, RECEIVER, Environment, NewHost
+
+KNOWN_HOSTS, WORKFLOW = "known_hosts", "ci/deploy.yml"  # for other operators, and for CI
 
 
 @dataclass(frozen=True)
@@ -46,34 +50,91 @@ def operate(request: Request) -> None:
     if request.hosts is None:
         project.create(request.directory, _application_files(request, root))
         return
-    hosts = options.hosts(request.hosts)
-    domains = options.domains(request.domain) if request.domain is not None else []
-    required_network = network.parse(request.network) if request.network is not None else None
-    bucket = options.bucket(request.uploads) if request.uploads is not None else None
-    receiver, secret = options.receiver(request.notify, request.smtp) if request.notify else (None, "")
+    design = _Design(request)
     files = _application_files(request, root)
-    application = yaml.safe_load(files[inspection.FILE])["application"]
-    given: dict[str, Any] = _bucket_keys(application) if bucket else {}
-    given |= {"monitor_secrets": {RECEIVER: secret}} if secret else {}
-    environment = Environment((), required_network, application, domains, bucket, receiver)
-    environment = _with_hosts(environment, hosts, yes=request.yes)
-    if receiver and not environment.monitors:
-        raise RefusedError(
-            f"--notify needs a monitor. {environment.monitor_requirement} No project was created.",
-            hint="Use larger hosts, or omit --notify.",
-        )
+    environment = design.environment(NAME, yaml.safe_load(files[inspection.FILE])["application"])
     files[project_file.NAME] = f'{project.PROJECT_FILE}environment = "{NAME}"\n'
-    with project.created(root, files | environment.files()):
+    files[WORKFLOW] = (places.FILES / "templates/project/deploy.yml").read_text()
+    with project.created(root, files):
         os.environ["BULKHEAD_PROJECT"] = str(root.resolve())
-        values = secrets.complete(given, NAME, application["secrets"])
-        secrets.write(root / DIRECTORY / project.SECRETS, values, vault=True)
-    print(f"Created {root}:", *environment.summary(), sep="\n", flush=True)
-    _check(root)
-    print("", *environment.notes(), sep="\n")
+        design.write(root, environment)
+    _report(root, environment)
     if "\n# " in files[inspection.FILE] and request.app:
         print(f"Read the comments in {root / inspection.FILE}.")
     commands = ("bulkhead converge", "bulkhead deploy")
     print("\nNext:", f"cd {shlex.quote(str(root))}", *commands, sep="\n  ")
+
+
+def add_environment(name: str, request: Request) -> None:
+    """`request.directory` is the existing project."""
+    root = Path(request.directory)
+    directory = root / "inventories" / name
+    if problems := problems_with(_Named, {"name": name}, ""):
+        raise SettingsError(f"The environment's name {problems[0].what}.", hint="Example: staging")
+    if name in places.RESERVED or directory.exists():
+        raise SettingsError(f"The name {name} is taken.", hint="Choose another.")
+    if not request.hosts:
+        raise SettingsError(f"{name} needs hosts of its own.", hint="Add --hosts USER@HOST.")
+    _require_companions(request)
+    design, file = _Design(request), root / inspection.FILE
+    application = secrets_file.check(file).get("application") if file.is_file() else None
+    if not isinstance(application, dict):
+        raise SettingsError(
+            f"{file} describes no application.",
+            hint="Run this in your project, and move `application` to that file if it is elsewhere.",
+        )
+    environment = design.environment(name, application)
+    try:
+        design.write(root, environment)
+    except BaseException:
+        shutil.rmtree(directory, ignore_errors=True)
+        raise
+    _report(directory, environment)
+    print("The application's secrets are random. Set those of other services with `secrets.set`.")
+    print("\nNext:", *(f"bulkhead --env {name} {step}" for step in ("converge", "deploy")), sep="\n  ")
+
+
+class _Named(Model):
+    name: Name
+
+
+class _Design:
+    """The validated options of a new environment."""
+
+    def __init__(self, request: Request) -> None:
+        self._yes = request.yes
+        self._hosts = options.hosts(request.hosts or "")
+        self._domains = options.domains(request.domain) if request.domain is not None else []
+        self._network = network.parse(request.network) if request.network is not None else None
+        self._bucket = options.bucket(request.uploads) if request.uploads is not None else None
+        self._receiver: Mapping[str, Any] | None
+        self._receiver, secret = (
+            options.receiver(request.notify, request.smtp) if request.notify else (None, "")
+        )
+        self._secrets: dict[str, Any] = {"monitor_secrets": {RECEIVER: secret}} if secret else {}
+
+    def environment(self, name: str, application: Mapping[str, Any]) -> Environment:
+        """Inspects the hosts."""
+        self._secrets |= _bucket_keys(application) if self._bucket else {}
+        empty = Environment(
+            (), self._network, application, self._domains, self._bucket, self._receiver, name=name
+        )
+        environment = _with_hosts(empty, self._hosts, yes=self._yes)
+        if self._receiver and not environment.monitors:
+            raise RefusedError(
+                f"--notify needs a monitor. {environment.monitor_requirement} Nothing was created.",
+                hint="Use larger hosts, or omit --notify.",
+            )
+        return environment
+
+    def write(self, root: Path, environment: Environment) -> None:
+        project.write(root, environment.files())
+        values = secrets.complete(
+            self._secrets, environment.name, environment.application.get("secrets") or ()
+        )
+        secrets.write(root / environment.directory / project.SECRETS, values, vault=True)
+        known = (root / KNOWN_HOSTS).read_text().rstrip() + "\n" if (root / KNOWN_HOSTS).exists() else ""
+        project.write(root, {KNOWN_HOSTS: known + host_keys.trusted(self._hosts)})
 
 
 def _require_companions(request: Request) -> None:
@@ -152,15 +213,18 @@ def _member(host: Host, facts: survey.Facts, node_address: str) -> NewHost:
         public_address=network.public_address(route, facts),
         memory_megabytes=facts.memory_megabytes,
         has_uploads_mount=path_of(UPLOADS) in facts.mounts,
+        login_keys=facts.login_keys,
     )
 
 
-def _check(root: Path) -> None:
-    os.environ["ANSIBLE_INVENTORY"] = places.ansible_inventory(NAME)
+def _report(directory: Path, environment: Environment) -> None:
+    print(f"Created {directory}:", *environment.summary(), sep="\n", flush=True)
+    os.environ["ANSIBLE_INVENTORY"] = places.ansible_inventory(environment.name)
     try:
         playbooks.check()
     except SettingsError:
         raise SettingsError(
-            f"The project in {root} has the problems above. No host was changed.",
-            hint=f"Fix them, then run there: bulkhead --environment {NAME} check",
+            f"{directory} has the problems above. No host was changed.",
+            hint=f"Fix them, then run there: bulkhead --environment {environment.name} check",
         ) from None
+    print("", *environment.notes(), sep="\n")

@@ -47,6 +47,7 @@ class Facts:
     interfaces: Mapping[str, str]  # by IPv4 address
     networks: Sequence[str]  # that it has a route to
     default_interface: str
+    login_keys: Sequence[str] = ()
 
     @property
     def main_address(self) -> str:
@@ -74,9 +75,7 @@ def survey(
     facts = {name: outcome for name, outcome in outcomes.items() if not isinstance(outcome, Error)}
     errors = [str(outcome) for outcome in outcomes.values() if isinstance(outcome, Error)]
     if lines := [*errors, *problems(facts, application)]:
-        raise RefusedError(
-            "\n- ".join(["These hosts cannot run the cluster. No project was created.", *lines])
-        )
+        raise RefusedError("\n- ".join(["These hosts cannot run the cluster. Nothing was created.", *lines]))
     return facts
 
 

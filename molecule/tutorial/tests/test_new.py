@@ -11,9 +11,9 @@ import pytest
 
 from bulkhead.projects.new.survey import ADD_USER
 from tests.provider_firewall import filtered
+from tests.tutorial import SERVERS
 
 STATE = Path(os.environ["BULKHEAD_STATE"])
-SERVERS = {f"bulkhead-tutorial-server{number}": f"198.18.53.1{number}" for number in (1, 2, 3)}
 
 
 @pytest.fixture

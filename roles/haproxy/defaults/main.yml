@@ -37,6 +37,13 @@ haproxy_valkey_port: 6379
 # Off, because browsers remember it, and then refuse a certificate that they do not trust. `bulkhead new` sets it.
 haproxy_hsts_seconds: 0
 
+# By default, the site is public under all of its names.
+haproxy_redirected_names: []
+haproxy_site_login: {}
+haproxy_site_password: ""
+# Without a file, maintenance mode shows haproxy_maintenance_page.
+haproxy_maintenance_file: ""
+
 # The object store's front end needs members. Browsers reach it only if the application's uploads are there.
 haproxy_uploads_servers: []
 haproxy_uploads: {}

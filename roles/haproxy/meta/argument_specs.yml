@@ -229,6 +229,24 @@ argument_specs:
         type: int
         default: 0
         description: Time for which browsers use only HTTPS, unless the application sends its own HSTS header.
+      haproxy_redirected_names:
+        type: list
+        elements: str
+        default: []
+        description: Names that redirect to haproxy_check_host, unless a route has them.
+      haproxy_site_login:
+        type: dict
+        default: {}
+        description: The `user` of a login in front of the site, and the `open_paths` that need none.
+      haproxy_site_password:
+        type: str
+        default: ""
+        no_log: true
+        description: The password of that user.
+      haproxy_maintenance_file:
+        type: str
+        default: ""
+        description: HTML file in the project, which maintenance mode shows.
       haproxy_uploads_servers:
         type: list
         elements: dict

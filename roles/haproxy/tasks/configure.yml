@@ -15,7 +15,7 @@
       # For drain marks, kill switches, old workers and traffic figures.
       - >-
         {{ {'haproxy-marks': [], 'haproxy-block': [], 'haproxy-drain': [], 'haproxy-old-workers': [],
-            'haproxy-meter': 'Restart the meter'} | node_programs }}
+            'haproxy-maintenance': [], 'haproxy-meter': 'Restart the meter'} | node_programs }}
       # Settings of these programs.
       - path: "{{ haproxy_directory }}/bulkhead.json"
         content: "{{ __haproxy_settings | to_nice_json }}\n"
@@ -40,9 +40,10 @@
         source: haproxy-old-workers.service
         mode: "0644"
 
-      # haproxy-block and haproxy-drain change these maps, so existing ones are never overwritten.
+      # Those programs change these maps, so existing ones are never overwritten.
       - path:
           - "{{ haproxy_directory }}/maps/drain.map"
+          - "{{ haproxy_directory }}/maps/maintenance.map"
           - "{{ haproxy_directory }}/maps/client.map"
           - "{{ haproxy_directory }}/maps/path.map"
           - "{{ haproxy_directory }}/maps/repository.map"
@@ -50,6 +51,10 @@
         keep: true
         mode: "0644"
 
+      - path: "{{ haproxy_directory }}/maintenance.html"
+        content: "{{ haproxy_maintenance_file | project_page if haproxy_maintenance_file else '' }}"
+        mode: "0644"
+        notify: Reload haproxy
       - path: "{{ haproxy_directory }}/hold.lua"
         source: hold.lua
         mode: "0644"

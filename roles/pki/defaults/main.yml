@@ -10,6 +10,8 @@ pki_renew_before_days: "{{ 730 if pki_validity_days | int == 820 else 90 }}"
 
 # Additional CAs to trust, for example while you replace the cluster's CA, or the CA of your own certificates.
 pki_trusted_certificates: []
+# Only set while `bulkhead secrets.replace-ca` runs.
+pki_second_ca_certificate: ""
 
 # The CA's key is used on the controller only. Hosts with their own certificate do not need it.
 pki_ca_key: ""

@@ -60,6 +60,7 @@ class Services:
         if self.previous_authorities.exists():
             actions["valkey-watch"] = self.restart
         return actions | {
+            "bulkhead-metrics": self.restart,
             "haproxy": self.reload,
             "request-queue": self.reload,
             "garage-proxy": self.reload,

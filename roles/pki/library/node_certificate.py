@@ -24,8 +24,9 @@ from pathlib import Path
 from ansible.module_utils.basic import AnsibleModule
 
 KEY, CERTIFICATE, AUTHORITIES = "node.key", "node.crt", "ca.crt"
+NEXT_KEY = "node.key.next"  # until its certificate arrives
 PREVIOUS = {name: f"{name}.previous" for name in (CERTIFICATE, AUTHORITIES)}
-MODES = {KEY: 0o640, **dict.fromkeys((*PREVIOUS, *PREVIOUS.values()), 0o644)}
+MODES = {KEY: 0o640, NEXT_KEY: 0o600, **dict.fromkeys((*PREVIOUS, *PREVIOUS.values()), 0o644)}
 SECONDS_PER_DAY = 86400
 CA_WARNING_DAYS = 365
 
@@ -210,11 +211,16 @@ def requested(openssl: Openssl, node: Node) -> dict[str, object]:
     )
     if not reason and node.read(AUTHORITIES) != parameters["trusted"]:
         reason = "the trusted CAs have changed"  # Patroni reads them again only with a new certificate
-    if not key:
+    # Whoever had the old CA's key may also have a copy of the host's.
+    is_new_ca = parameters["replacing_ca"] and not openssl.accepted(
+        node.read(CERTIFICATE), parameters["authority"]
+    )
+    if not key or is_new_ca:
+        file = NEXT_KEY if key else KEY
         key = openssl("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256") or ""
         if not key:
             raise InputError(f"openssl cannot generate a private key: {openssl.reason}")
-        node.write(KEY, key)  # under --check it is discarded, but its request is still signed
+        node.write(file, key)  # under --check it is discarded, but its request is still signed
     return {
         "csr": request(openssl, key, parameters["names"]) if reason else "",
         "reason": reason,
@@ -229,8 +235,10 @@ def installed(openssl: Openssl, node: Node) -> dict[str, object]:
     certified = openssl.key_of_certificate(certificate)
     if certified is None:
         raise InputError("the certificate cannot be read: it must be in PEM format")
-    # After the throw-away key of a first run under --check there is nothing to compare.
-    if key or not node.module.check_mode:
+    if node.read(NEXT_KEY) and openssl.public_key(node.read(NEXT_KEY)) == certified:
+        key = node.read(NEXT_KEY)
+    # After a throw-away key under --check there is nothing to compare.
+    if parameters["private_key"] or not node.module.check_mode:
         public = openssl.public_key(key)
         if public is None:
             raise InputError("the private key cannot be read: it must be in PEM format, without a password")
@@ -239,9 +247,11 @@ def installed(openssl: Openssl, node: Node) -> dict[str, object]:
     if not openssl.accepted(certificate, parameters["trusted"]):
         raise InputError(f"the authorities that the cluster trusts refuse the certificate: {openssl.reason}")
     node.own_all()
-    node.write(KEY, parameters["private_key"] or "")
+    node.write(KEY, key)
     node.write(CERTIFICATE, certificate)
     node.write(AUTHORITIES, parameters["trusted"])
+    if not node.module.check_mode:
+        (node.directory / NEXT_KEY).unlink(missing_ok=True)
     return {"pending": node.pending}
 
 
@@ -257,6 +267,7 @@ def main() -> None:
             "trusted": {"type": "str", "required": True},
             "names": {"type": "list", "elements": "str"},
             "authority": {"type": "str"},
+            "replacing_ca": {"type": "bool", "default": False},
             "renew_before_days": {"type": "int"},
             "certificate": {"type": "str"},
             "private_key": {"type": "str", "no_log": True},

@@ -41,6 +41,10 @@ argument_specs:
         elements: str
         default: []
         description: Additional CAs to trust, each in PEM format.
+      pki_second_ca_certificate:
+        type: str
+        default: ""
+        description: The other CA while the cluster's is replaced.
       pki_certificate:
         type: str
         default: ""

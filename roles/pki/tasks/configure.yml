@@ -9,6 +9,7 @@
     names: "{{ __pki_names }}"
     authority: "{{ pki_ca_certificate }}"
     trusted: "{{ __pki_trusted }}"
+    replacing_ca: "{{ pki_second_ca_certificate | length > 0 }}"
     renew_before_days: "{{ pki_renew_before_days }}"
   when: not __pki_given
   register: __pki_request

@@ -1,5 +1,7 @@
 ---
 __pki_given: "{{ pki_certificate | length > 0 }}"
-__pki_trusted: "{{ ([pki_ca_certificate] + pki_trusted_certificates) | map('trim') | join('\n') ~ '\n' }}"
+__pki_trusted: "{{ (__pki_authorities + pki_trusted_certificates) | map('trim') | join('\n') ~ '\n' }}"
+# Sorted, so that nothing restarts when the two change places.
+__pki_authorities: "{{ [pki_ca_certificate, pki_second_ca_certificate] | select | sort }}"
 __pki_names: "{{ pki_names | map('lower') | unique }}"
 __pki_asked_names: "{{ __pki_asked.subject_alt_name | default([], true) | map('regex_replace', '^(DNS|IP):', '') }}"

@@ -38,6 +38,7 @@ def test_secret_is_set_edited_and_never_shown(tmp_path, monkeypatch):
     bulkhead("secrets", "set", "DJANGO_SECRET_KEY", stdin='hunter2 {{ é "\n#line\r\n')
     bulkhead("secrets", "edit", EDITOR="echo '[' >>", code=2)
     bulkhead("secrets", "edit", EDITOR="perl -i -pe s/hunter2/hunter3/")
+    bulkhead("secrets", "rekey")
     settings = {row.pop("name"): row for row in json.loads(bulkhead("settings", "--json"))["settings"]}
     assert settings["DJANGO_SECRET_KEY"] == {"origin": "the vault", "value": None}
     assert settings["DATABASE_URL"] == {"origin": "Bulkhead", "value": None}

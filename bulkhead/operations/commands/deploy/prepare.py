@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any
 
 from bulkhead.cluster import history
@@ -199,7 +200,9 @@ def prepare(
         release: Release | None = (
             require_stored(store_of(inventory), request.release)
             if request.release
-            else find_or_build(inventory, connections, say, revision=request.ref or "")
+            else find_or_build(
+                _with_source(inventory, request.source), connections, say, revision=request.ref or ""
+            )
         )
         assert release is not None
         target = _target(release)
@@ -259,6 +262,13 @@ def prepare(
         unfinished=unfinished,
         marker=left_out.Marker(inventory, connections, actions, plan, all_settings),
     )
+
+
+def _with_source(inventory: Inventory, directory: str | None) -> Inventory:
+    if directory is None:
+        return inventory
+    source = str(Path(directory).resolve())
+    return replace(inventory, application={**inventory.application, "source": source, "ref": None})
 
 
 def _with_changes(node: AppNode, settings: OwnSettings) -> AppNode:

@@ -18,3 +18,4 @@ class DeployRequest:
     as_json: bool = False
     skip: str | None = None  # hosts, comma-separated
     ref: str | None = None  # of the source, instead of the description's
+    source: str | None = None  # a directory, instead of the description's

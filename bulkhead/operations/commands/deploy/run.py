@@ -9,6 +9,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import TypeVar
 
 from bulkhead.cluster.connections import Connections
@@ -84,6 +85,8 @@ def operate(
     settings_of(inventory, request.options or {})  # an invalid option is an error before the lock is taken
     if request.ref and (problems := problems_with(_Ref, {"ref": request.ref}, "")):
         raise SettingsError(f"--ref {problems[0].what}.", hint="Example: --ref v1.4")
+    if request.source and not Path(request.source).is_dir():
+        raise SettingsError(f"--source {request.source} is not a directory.", hint="Name your checkout.")
     left_out.parse(inventory, request.skip)
     name = " ".join(
         filter(None, [request.operation, request.release, "--resume" if request.resume else None])

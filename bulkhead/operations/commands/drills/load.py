@@ -18,7 +18,7 @@ from itertools import pairwise
 
 from bulkhead.config.inventory import Inventory
 from bulkhead.node.application import health
-from bulkhead.status.outside import Connection, client_context, has_ready_path, public_name
+from bulkhead.status.outside import Connection, client_context, has_ready_path, operator_headers, public_name
 
 # Longer than any wait that a load balancer causes on purpose, such as in a server's queue.
 REQUEST_SECONDS = 20.0
@@ -123,6 +123,7 @@ class Load:
         self.samples: list[Sample] = []
         self._inventory = inventory
         self._context: ssl.SSLContext = client_context(inventory)
+        self._headers = operator_headers(inventory)
         self._token, self._paths, self._port, self._patience = token, paths, port, patience_seconds
         self._stop = threading.Event()
         self._lock = threading.Lock()
@@ -299,7 +300,7 @@ class Load:
     def _request(self, connection: Connection, kind: str, number: int) -> tuple[str, str, str, str]:
         """Returns the response's error ("" if none), its server and release, and the error's detail."""
         expected = 200
-        headers = {"Host": connection.name, "User-Agent": "bulkhead-load"}
+        headers = {**self._headers, "Host": connection.name, "User-Agent": "bulkhead-load"}
         if kind == STREAM:
             connection.request("GET", f"/stream?seconds={STREAM_SECONDS}", headers=headers)
         elif kind == WRITE:

@@ -6,8 +6,7 @@ The backup is restored inside the source environment, and only a dump leaves it 
 from __future__ import annotations
 
 import shlex
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
@@ -15,19 +14,19 @@ from bulkhead.cluster.relay import relay
 from bulkhead.config.inventory import Inventory, load_environment
 from bulkhead.config.places import ansible_inventory
 from bulkhead.config.problem import listed
-from bulkhead.errors import CancelledError, Error, FailedError, RefusedError, SettingsError
+from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.commands.restore.fill_hosts import (
     CopyPlan,
     Database,
     SourceEnvironment,
     TargetEnvironment,
 )
+from bulkhead.operations.commands.restore.replacement import PROGRESS_SECONDS as PROGRESS_SECONDS
+from bulkhead.operations.commands.restore.replacement import Replacement
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.status.units import byte_count
-from bulkhead.terminal import screen, signals
 
 ALLOWED = "database_copy_from"
-PROGRESS_SECONDS = 10
 
 
 def operate(
@@ -152,10 +151,10 @@ def plan_lines(
 def migration_lines(old: Database, new: Database, migrate: Sequence[str]) -> list[str]:
     lines = []
     if ahead := sorted(set(new.migrations) - set(old.migrations)):
-        lines.append(f"The copy has migrations that the replaced database did not have: {listed(ahead)}.")
+        lines.append(f"The new data has migrations that the replaced database did not have: {listed(ahead)}.")
         lines.append("  Deploy a release that contains them.")
     if behind := sorted(set(old.migrations) - set(new.migrations)):
-        lines.append(f"The copy lacks migrations that the replaced database had: {listed(behind)}.")
+        lines.append(f"The new data lacks migrations that the replaced database had: {listed(behind)}.")
     if migrate:
         lines.append(f"Apply the migrations of the current release: bulkhead app.run {shlex.join(migrate)}")
     return lines
@@ -172,8 +171,8 @@ def worker_lines(workers: Sequence[str]) -> list[str]:
     return lines
 
 
-class Fill:
-    """One confirmed run. Whatever happens, it deletes the source's copy and the target's spare database."""
+class Fill(Replacement):
+    """One confirmed `db.copy`. Whatever happens, it deletes the source's temporary copy."""
 
     def __init__(
         self,
@@ -183,38 +182,11 @@ class Fill:
         plan: CopyPlan,
         record: ledger.Record,
     ) -> None:
+        super().__init__(target, record, load_steps=3)
         self._operation = operation
         self._source = source
-        self._target = target
         self._plan = plan
-        self._record = record
-        self._steps = screen.Steps(5 if target.workers else 4)
-        self._data = "is unchanged"
-        self._drained = False
         self._has_copy = False
-        self._leftovers: list[str] = []
-
-    def run(self, old: Database) -> Database:
-        """Returns the new database."""
-        try:
-            try:
-                new = self._load(old)
-                self._swap()
-            finally:
-                self._remove_copy()
-                self._clean(
-                    self._target.clean, f"The next run drops the spare database in {self._target.name}."
-                )
-        except KeyboardInterrupt:
-            raise CancelledError(f"Interrupted. {self._state()}", hint=self._hints()) from None
-        except Error as error:
-            unchanged = isinstance(error, RefusedError) and not self._drained and not self._leftovers
-            raise (RefusedError if unchanged else FailedError)(
-                f"{error.message}\n  {self._state()}", hint=self._hints(error.hint)
-            ) from None
-        if self._leftovers:
-            raise FailedError(f"The cleanup failed. {self._state()}", hint=self._hints())
-        return new
 
     def _load(self, old: Database) -> Database:
         source, target, plan, steps = self._source, self._target, self._plan, self._steps
@@ -239,57 +211,11 @@ class Fill:
         self._record("loaded", bytes=sent)
 
         steps.step(f"delete the temporary copy in {source.name}", host=plan.host)
-        self._remove_copy()
+        self._release_source()
         return new
 
-    def _swap(self) -> None:
-        target = self._target
-        if target.workers:
-            self._steps.step(
-                f"stop workers, schedulers and timers in {target.name}; running tasks finish first"
-            )
-            self._drained = True
-            target.drain(self._record)
-        self._steps.step(f"swap the databases in {target.name}", host=target.primary.name)
-        with signals.undisturbed():
-            self._data = "is either unchanged or completely replaced"
-            target.swap()
-            self._data = "was replaced"
-            self._record("swapped")
-        if server := target.log_in():
-            self._steps.note("the application logs in to the new database", host=server)
-
-    def _progress(self) -> Callable[[int], None]:
-        reported, reported_bytes = time.monotonic(), 0
-
-        def report(sent: int) -> None:
-            nonlocal reported, reported_bytes
-            self._target.require_lock()
-            # Nothing is sent while indexes are built, which can take hours.
-            if time.monotonic() - reported >= PROGRESS_SECONDS * (1 if sent > reported_bytes else 6):
-                reported, reported_bytes = time.monotonic(), sent
-                self._steps.note(f"still loading; sent {byte_count(sent)}")
-
-        return report
-
-    def _remove_copy(self) -> None:
+    def _release_source(self) -> None:
         if self._has_copy:
             self._has_copy = False
             hint = f"Delete the copy in {self._source.name}: {self._source.remove_command(self._plan)}"
             self._clean(lambda: self._source.remove(self._plan), hint)
-
-    def _clean(self, action: Callable[[], None], hint: str) -> None:
-        with signals.undisturbed():
-            try:
-                action()
-            except Error as error:
-                self._steps.note(f"cleanup failed: {error.message}")
-                self._leftovers.append(hint)
-
-    def _state(self) -> str:
-        return f"The data of {self._target.name} {self._data}."
-
-    def _hints(self, first: str = "") -> str:
-        workers = self._target.workers if self._drained else []
-        undrain = [f"Start the stopped workers: bulkhead undrain {host.name}" for host in workers]
-        return "\n  ".join(filter(None, [first, *self._leftovers, *undrain]))

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 from bulkhead.cluster import ledger
@@ -43,6 +44,8 @@ LOAD = (
     "env PGOPTIONS=-csynchronous_commit=off pg_restore --exit-on-error --no-owner --no-tablespaces"
     f" --host=/run/postgresql --username={INCOMING} --dbname={INCOMING}"
 )
+ENTRIES = "/run/postgresql/bulkhead-load.list"
+FOREIGN = "--no-privileges --no-publications --no-subscriptions --no-security-labels --exclude-schema=_heroku"
 
 
 @dataclass(frozen=True)
@@ -195,8 +198,23 @@ class TargetEnvironment(Remote):
             for host in self.workers:
                 require_node(host.name, nodes, cluster)
 
-    def inspect(self) -> Database:
-        return Database(**_step(self._actions, self.primary, "inspect", database=self.database))
+    def inspect(self, database: str = "") -> Database:
+        return Database(**_step(self._actions, self.primary, "inspect", database=database or self.database))
+
+    def now(self) -> int:
+        """By the primary's clock, which a point-in-time recovery goes by."""
+        return int(self._connections.run(self.primary, "date +%s").stdout)
+
+    def back_up(self, note: Callable[[str], None]) -> str:
+        databases = RealDatabases(self._inventory, self._connections, self._actions)
+        return databases.back_up_present(self.primary.name, note)
+
+    def read_dump(self, file: Path, options: str) -> str:
+        """The output of a pg_restore that needs only the start of the file, and no database."""
+        output = bytearray()
+        with file.open("rb") as stream:
+            End(self.primary, _as_postgres(f"pg_restore {options}"), "pg_restore").run(output.extend, stream)
+        return output.decode(errors="replace")
 
     def require_space(self, size_bytes: int) -> None:
         """Every member stores both databases until the swap. One that is down catches up later."""
@@ -216,6 +234,13 @@ class TargetEnvironment(Remote):
 
     def load(self) -> End:
         return End(self.primary, _as_postgres(LOAD), f"pg_restore in {self.name}")
+
+    def load_entries(self, ids: Sequence[str]) -> End:
+        """For a dump from elsewhere. pg_restore need not read it to its end."""
+        write = f"runuser -u postgres -- tee {ENTRIES}"
+        self._actions.run(self.primary, write, input="\n".join(ids) + "\n", timeout_seconds=STEP_SECONDS)
+        command = _as_postgres(f"{LOAD} {FOREIGN} --use-list={ENTRIES} && cat >/dev/null")
+        return End(self.primary, command, "pg_restore")
 
     def require_lock(self) -> None:
         if self._actions.lock:

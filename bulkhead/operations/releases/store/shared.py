@@ -54,4 +54,5 @@ def _bucket(inventory: Inventory) -> Objects | None:
 
     assert isinstance(settings, Mapping)
     bucket = ReleaseBucket.model_validate(plain(settings))
-    return Objects(bucket.bucket, bucket.region)
+    url = f"https://{bucket.endpoint}:{bucket.port}" if bucket.endpoint else None
+    return Objects(bucket.bucket, bucket.region, url)

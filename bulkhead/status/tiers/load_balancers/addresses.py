@@ -159,6 +159,12 @@ def redundancy(judge: Judge) -> None:
 
 
 def load_balancers(judge: Judge) -> tuple[str, ...]:
+    closed = [node.host for node in judge.reached("load_balancers") if node.maintenance_mode]
+    if closed:
+        others = [node.host for node in judge.reached("load_balancers") if node.host not in closed]
+        message = f"maintenance mode: users get status 503 from {listed(closed)}"
+        message += f", but not from {listed(others)}" if others else ""
+        judge.report(Code.maintenance_mode, "site", message, "bulkhead maintenance.off")
     for node in judge.reached("load_balancers"):
         if node.services.get("haproxy.service") == "active" and not judge.busy(node):
             if not node.alive:

@@ -29,6 +29,7 @@ def _statistics(output: Mapping[str, str]) -> haproxy.Statistics:
 def _request(request: Request) -> None:
     if not request.is_in("load_balancers"):
         return
+    request.parts.append(probe.maintenance_mode)
     if request.inventory.serves_own_addresses:
         request.parts.append(probe.public_drained)
         request.services = [service for service in request.services if service not in VIP_UNITS]
@@ -49,6 +50,7 @@ def _parse(response: Response) -> Fields:
         "haproxy": parsed("haproxy", _statistics),
         "alive": False if "alive" in response.errors else parsed("alive", lambda code: code == 200),
         "public_drained": bool(parsed("public_drained", bool)),
+        "maintenance_mode": bool(parsed("maintenance_mode", bool)),
         "holds": parsed("holds", tuple) or (),
         "given_up": parsed("given_up", tuple) or (),
         "cloud": parsed("cloud", cloud_of) or {},

@@ -5,7 +5,8 @@ release_migrate: "{{ application.migrate | default([]) }}"
 release_hosts: "{{ groups | tier_hosts(runs_application=true) | node_servers(hostvars) }}"
 release_pki_group: "{{ pki_group }}"
 release_trusted_certificates: >-
-  {{ [pki_ca_certificate] + pki_trusted_certificates | default([])
+  {{ [pki_ca_certificate, pki_second_ca_certificate | default('')] | select | sort
+     + pki_trusted_certificates | default([])
      if groups | tier_hosts(needs_system_ca=true) | length > 0 else [] }}
 release_user_id: "{{ application_user_id }}"
 release_packages: "{{ application.packages | default([]) }}"

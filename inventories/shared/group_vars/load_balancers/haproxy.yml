@@ -33,6 +33,10 @@ haproxy_stats_previous_logins: "{{ previous_passwords | previous_logins('haproxy
 # Host header of health checks. The application must accept it.
 haproxy_check_host: "{{ public_hosts | first }}"
 haproxy_site_name: "{{ public_hosts | first }}"
+haproxy_redirected_names: "{{ public_names | default([]) if redirect_other_names | default(false) else [] }}"
+haproxy_site_login: "{{ site_login | default({}, true) }}"
+haproxy_site_password: "{{ site_password | default('', true) }}"
+haproxy_maintenance_file: "{{ maintenance_page | default('', true) }}"
 
 # Half of the tier's memory. The rest is for the kernel's sockets, keepalived and the old worker after a reload.
 haproxy_memory_megabytes: "{{ node_memory_megabytes | memory_share('load_balancers') // 2 }}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import http.client
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from html.parser import HTMLParser
@@ -25,8 +25,14 @@ class Page:
 class Browser:
     """It contacts only the site. `connect` returns a connection for one of its names."""
 
-    def __init__(self, names: Collection[str], connect: Callable[[str], http.client.HTTPConnection]) -> None:
+    def __init__(
+        self,
+        names: Collection[str],
+        connect: Callable[[str], http.client.HTTPConnection],
+        headers: Mapping[str, str] | None = None,
+    ) -> None:
         self._names, self._connect = names, connect
+        self._headers = {**HEADERS, **(headers or {})}
         self._cookies: dict[str, str] = {}
 
     def is_own(self, url: str) -> bool:
@@ -53,7 +59,7 @@ class Browser:
         target = quote((parts.path or "/") + f"?{parts.query}" * bool(parts.query), safe="%/?&=:;,+@!$'()*")
         cookies = {"Cookie": "; ".join(self._cookies.values())} if self._cookies else {}
         with closing(self._connect(str(parts.hostname))) as connection:
-            connection.request("GET", target, headers={**HEADERS, **cookies, "Host": parts.netloc})
+            connection.request("GET", target, headers={**self._headers, **cookies, "Host": parts.netloc})
             response = connection.getresponse()
             for cookie in response.headers.get_all("Set-Cookie", ()):
                 self._cookies[cookie.partition("=")[0]] = cookie.partition(";")[0]

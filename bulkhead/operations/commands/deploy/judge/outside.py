@@ -15,7 +15,7 @@ from bulkhead.errors import FailedError
 from bulkhead.node.application import health
 from bulkhead.operations.commands.deploy.plan import DeployPlan
 from bulkhead.operations.releases.store.local import RELEASE_ID
-from bulkhead.status.outside import Connection, ask, client_context, public_name
+from bulkhead.status.outside import Connection, ask, client_context, operator_headers, public_name
 
 DEADLINE_SECONDS = 60
 # The load balancer picks the server, amid users' requests, so reaching many servers takes longer.
@@ -109,7 +109,7 @@ def _addresses(inventory: Inventory, say: Callable[[str], None]) -> list[str]:
 def get(inventory: Inventory, address: str, ready: str | None, context: ssl.SSLContext) -> Page:
     """Sends a request as a browser would. `ready`: the application's health check path, if it has one."""
     name, path = public_name(inventory, address), ready or health.ANY_PAGE
-    status, headers = _ask(Connection(address, name, context), path)
+    status, headers = _ask(Connection(address, name, context), path, operator_headers(inventory))
     problem = health.problem(
         status, path, health.host_header(name), stated=bool(ready), location=headers.get("Location")
     )
@@ -119,10 +119,10 @@ def get(inventory: Inventory, address: str, ready: str | None, context: ssl.SSLC
     return Page(status, problem, headers.get("X-Served-By", ""), release)
 
 
-def _ask(connection: Connection, path: str) -> tuple[int, http.client.HTTPMessage]:
+def _ask(connection: Connection, path: str, headers: dict[str, str]) -> tuple[int, http.client.HTTPMessage]:
     """Sends one request on a new connection."""
     try:
-        headers = {"Host": health.host_header(connection.name), "Connection": "close"}
+        headers = {**headers, "Host": health.host_header(connection.name), "Connection": "close"}
         connection.request("GET", path, headers=headers)
         response = connection.getresponse()
         response.read()

@@ -12,7 +12,7 @@ from bulkhead.config.checks import Checks
 from bulkhead.config.inventory import Inventory
 from bulkhead.node.application.health import host_header
 from bulkhead.operations.commands.deploy.judge.browser import Browser, Page, shown
-from bulkhead.status.outside import Connection, client_context, public_names
+from bulkhead.status.outside import Connection, client_context, operator_headers, public_names
 from bulkhead.terminal.text import plural
 
 RESPONSE_SECONDS = 10
@@ -50,6 +50,8 @@ class Visit:
             say(f"WARNING: a browser finds {plural(len(warnings), 'problem')} (docs/checks.md#pages):")
             for line in warnings[:MAX_WARNINGS]:
                 say(line)
+            if any(page.status >= 500 for page in pages.values()):
+                say("  See why: bulkhead logs --errors")
         elif working:
             say(f"  Loaded {plural(len(working), 'page')} and {plural(len(own), 'asset')} as a browser")
         return []
@@ -110,4 +112,8 @@ def of_site(inventory: Inventory, application: Application) -> Visit:
     for pool in application.http_pools.values() if names else ():
         name = next((route.host for route in pool.routes[:1] if route.host), names[0])
         urls += [f"https://{host_header(name)}{path}" for path in pool.smoke_paths]
-    return Visit(Browser(names, connect), list(dict.fromkeys(urls)) if addresses else [], application.checks)
+    return Visit(
+        Browser(names, connect, operator_headers(inventory)),
+        list(dict.fromkeys(urls)) if addresses else [],
+        application.checks,
+    )

@@ -1,0 +1,30 @@
+"""Commands for maintenance mode."""
+
+from __future__ import annotations
+
+from invoke.collection import Collection
+from invoke.context import Context
+
+from bulkhead.cli.session import session
+from bulkhead.terminal.screen import operation
+
+
+@operation(allow="Addresses or networks that still reach the site, comma-separated.")
+def on(_context: Context, allow: str | None = None, yes: bool = False, dry_run: bool = False) -> None:
+    """Show users a maintenance page instead of the site."""
+    from bulkhead.operations.commands.maintenance.mode import turn_on
+
+    with session("maintenance.on", yes, dry_run) as started:
+        turn_on(*started, allow)
+
+
+@operation()
+def off(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
+    """End maintenance mode, and open the site to all users."""
+    from bulkhead.operations.commands.maintenance.mode import turn_off
+
+    with session("maintenance.off", yes, dry_run) as started:
+        turn_off(*started)
+
+
+collection = Collection("maintenance", on, off)

@@ -1,0 +1,54 @@
+"""`bulkhead maintenance.on` and `maintenance.off`: the load balancers show a page instead of the site."""
+
+from __future__ import annotations
+
+from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.programs import NOT_INSTALLED, Program
+from bulkhead.config.problem import listed
+from bulkhead.errors import CommandError, Error, FailedError, PartialError, SettingsError
+from bulkhead.node.errors import Refusal
+from bulkhead.node.load_balancers.haproxy_block import checked
+from bulkhead.operations.skeleton.operation import Operation
+
+PROGRAM = Program("haproxy-maintenance")
+
+
+def turn_on(operation: Operation, connections: Connections, allow: str | None) -> None:
+    try:
+        networks = [checked("client", text) for text in (allow or "").replace(",", " ").split()]
+    except Refusal as error:
+        raise SettingsError(f"--allow: {error}") from None
+    exceptions = f", except for {listed(networks)}" if networks else ""
+    operation.say(f"Users get the maintenance page, with status 503{exceptions}.")
+    operation.say("Workers, schedulers, open streams and TCP pools keep running.")
+    if operation.inventory.hosts("monitors"):
+        operation.say("The monitors will report that the site is down. See: bulkhead silence --help")
+    if operation.confirm("Close the site?"):
+        _switch(operation, connections, "on", *networks)
+        operation.say("Maintenance mode is on. To open the site, run: bulkhead maintenance.off")
+
+
+def turn_off(operation: Operation, connections: Connections) -> None:
+    if operation.confirm("Open the site to all users?"):
+        _switch(operation, connections, "off")
+        operation.say("Maintenance mode is off.")
+
+
+def _switch(operation: Operation, connections: Connections, state: str, *networks: str) -> None:
+    hosts = operation.inventory.hosts("load_balancers")
+    with operation.locked(connections, if_possible=True) as actions, operation.record(allowed=networks):
+        outcomes = connections.map_hosts(hosts, lambda host: PROGRAM.run(actions, host, state, *networks))
+        errors = {name: outcome for name, outcome in outcomes.items() if isinstance(outcome, Error)}
+        if not errors:
+            return
+        switched = [name for name in outcomes if name not in errors]
+        is_old = any(
+            isinstance(error, CommandError) and error.code == NOT_INSTALLED for error in errors.values()
+        )
+        result = f"is {state} only on {listed(switched)}" if switched else "is unchanged"
+        raise (PartialError if switched else FailedError)(
+            "\n  ".join([f"Maintenance mode {result}.", *(error.message for error in errors.values())]),
+            hint="First run: bulkhead converge"
+            if is_old
+            else "Run this again when the other hosts are back.",
+        )

@@ -1,0 +1,96 @@
+"""`bulkhead db.load`: replaces the application's database with a dump, after a backup."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from bulkhead.cluster import ledger
+from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.relay import relay
+from bulkhead.errors import HostError, RefusedError
+from bulkhead.operations.commands.restore import dump_file, fill
+from bulkhead.operations.commands.restore.fill_hosts import INCOMING, Database, TargetEnvironment
+from bulkhead.operations.commands.restore.replacement import Replacement
+from bulkhead.operations.skeleton.moment import moment_of
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.status.units import byte_count
+from bulkhead.terminal.text import plural
+
+EXPANSION = 5  # an estimate for compression and indexes, so the load also watches the disks
+DISK_CHECK_SECONDS = 5
+
+
+@dataclass(frozen=True)
+class LoadPlan:
+    file: dump_file.DumpFile
+    entries: list[str]
+    extensions: dict[str, str]  # those that the superuser creates, with their schemas
+    backup: bool
+
+
+def operate(operation: Operation, connections: Connections, path: Path, *, backup: bool) -> None:
+    (file := dump_file.DumpFile(path)).check()
+    size = path.stat().st_size
+    with operation.locked(connections) as actions:
+        target = TargetEnvironment(operation.inventory, connections, actions)
+        old = target.inspect()
+        fill.require_no_replication(old, target.name)
+        contents, schema = target.read_dump(path, "--list"), target.read_dump(path, "--schema-only --file=-")
+        if not (tables := contents.count(" TABLE DATA ")):
+            raise RefusedError(f"{path} has no table data.", hint="Dump the whole database, with its rows.")
+        expected = replace(old, bytes=size * EXPANSION, extensions=dump_file.extensions(schema))
+        fill.require_loadable(expected, old, target)
+        extensions = fill.privileged_extensions(expected, old)
+        plan = LoadPlan(file, dump_file.restorable(contents, extensions.values()), extensions, backup)
+        workers = [host.name for host in target.workers]
+        operation.say(f"Replace the database of {target.name} with {path} ({plural(tables, 'table')})")
+        operation.say(f"  backup      {'first, of the current data' if backup else 'none'}")
+        operation.say(f"  DELETES     database {target.database} ({byte_count(old.bytes)}), after the load")
+        if workers:
+            operation.say(f"  stops       workers, schedulers and timers on {', '.join(workers)}")
+        if not operation.confirm(f"Delete the data of {target.name}?", answer=target.name):
+            return
+        with operation.record(file=path.name, bytes=size) as record:
+            new = Load(target, record, plan).run(old)
+    operation.say(f"{target.name} has the data of {path}.")
+    migrate = operation.inventory.application.get("migrate") or ()
+    for line in (*fill.migration_lines(old, new, migrate), *fill.worker_lines(workers)):
+        operation.say(line)
+
+
+class Load(Replacement):
+    def __init__(self, target: TargetEnvironment, record: ledger.Record, plan: LoadPlan) -> None:
+        super().__init__(target, record, load_steps=1 + plan.backup)
+        self._plan = plan
+
+    def _load(self, _old: Database) -> Database:
+        target, plan = self._target, self._plan
+        if plan.backup:
+            self._back_up()
+        self._steps.step("load the dump into a new database", host=target.primary.name)
+        target.prepare(plan.extensions)
+        report, checked = self._progress(), time.monotonic()
+
+        def watch(sent: int) -> None:
+            nonlocal checked
+            report(sent)
+            if time.monotonic() - checked > DISK_CHECK_SECONDS:
+                target.require_space(0)
+                checked = time.monotonic()
+
+        relay(plan.file, target.load_entries(plan.entries), watch)
+        target.adopt()
+        self._record("loaded")
+        if plan.backup:
+            self._steps.note(f"to undo the swap: bulkhead db.restore --to '{moment_of(target.now()).typed}'")
+        return target.inspect(INCOMING)
+
+    def _back_up(self) -> None:
+        self._steps.step("back up the current data", host=self._target.primary.name)
+        try:
+            self._record("backed up", label=self._target.back_up(self._steps.note))
+        except HostError as error:
+            error.hint += "\n  To load without a backup, add --no-backup."
+            raise

@@ -1,0 +1,102 @@
+"""Loads a second database beside the application's, and swaps them. For `db.copy` and `db.load`."""
+
+from __future__ import annotations
+
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+
+from bulkhead.cluster import ledger
+from bulkhead.errors import CancelledError, Error, FailedError, RefusedError
+from bulkhead.operations.commands.restore.fill_hosts import Database, TargetEnvironment
+from bulkhead.status.units import byte_count
+from bulkhead.terminal import screen, signals
+
+PROGRESS_SECONDS = 10
+
+
+class Replacement(ABC):
+    """One confirmed run. Whatever happens, it drops the spare database."""
+
+    def __init__(self, target: TargetEnvironment, record: ledger.Record, *, load_steps: int) -> None:
+        self._target = target
+        self._record = record
+        self._steps = screen.Steps(load_steps + bool(target.workers) + 1)
+        self._data = "is unchanged"
+        self._drained = False
+        self._leftovers: list[str] = []
+
+    def run(self, old: Database) -> Database:
+        """Returns the new database."""
+        try:
+            try:
+                new = self._load(old)
+                self._swap()
+            finally:
+                self._release_source()
+                self._clean(
+                    self._target.clean, f"The next run drops the spare database in {self._target.name}."
+                )
+        except KeyboardInterrupt:
+            raise CancelledError(f"Interrupted. {self._state()}", hint=self._hints()) from None
+        except Error as error:
+            unchanged = isinstance(error, RefusedError) and not self._drained and not self._leftovers
+            raise (RefusedError if unchanged else FailedError)(
+                f"{error.message}\n  {self._state()}", hint=self._hints(error.hint)
+            ) from None
+        if self._leftovers:
+            raise FailedError(f"The cleanup failed. {self._state()}", hint=self._hints())
+        return new
+
+    @abstractmethod
+    def _load(self, old: Database) -> Database:
+        """Fills the second database, and returns it."""
+
+    def _release_source(self) -> None:  # noqa: B027 - a file needs no cleanup
+        """Removes what the load has created outside of the target."""
+
+    def _swap(self) -> None:
+        target = self._target
+        if target.workers:
+            self._steps.step(
+                f"stop workers, schedulers and timers in {target.name}; running tasks finish first"
+            )
+            self._drained = True
+            target.drain(self._record)
+        self._steps.step(f"swap the databases in {target.name}", host=target.primary.name)
+        with signals.undisturbed():
+            self._data = "is either unchanged or completely replaced"
+            target.swap()
+            self._data = "was replaced"
+            self._record("swapped")
+        if server := target.log_in():
+            self._steps.note("the application logs in to the new database", host=server)
+
+    def _progress(self) -> Callable[[int], None]:
+        reported, reported_bytes = time.monotonic(), 0
+
+        def report(sent: int) -> None:
+            nonlocal reported, reported_bytes
+            self._target.require_lock()
+            # Nothing is sent while indexes are built, which can take hours.
+            if time.monotonic() - reported >= PROGRESS_SECONDS * (1 if sent > reported_bytes else 6):
+                reported, reported_bytes = time.monotonic(), sent
+                self._steps.note(f"still loading; sent {byte_count(sent)}")
+
+        return report
+
+    def _clean(self, action: Callable[[], None], hint: str) -> None:
+        with signals.undisturbed():
+            try:
+                action()
+            except Error as error:
+                self._steps.note(f"cleanup failed: {error.message}")
+                self._leftovers.append(hint)
+
+    def _state(self) -> str:
+        return f"The data of {self._target.name} {self._data}."
+
+    def _hints(self, first: str = "") -> str:
+        workers = self._target.workers if self._drained else []
+        undrain = [f"Start the stopped workers: bulkhead undrain {host.name}" for host in workers]
+        return "\n  ".join(filter(None, [first, *self._leftovers, *undrain]))
