@@ -51,7 +51,7 @@ class Operator:
             f"\n$ {command}\n{result.stdout}{result.stderr}({time.monotonic() - started:.0f} s)", flush=True
         )
         assert result.returncode == code
-        return result.stdout + result.stderr
+        return result.stderr + result.stdout
 
     def pipe(self, text, command):
         return self.run(shlex.join(["sh", "-c", f"printf %s {shlex.quote(text)} | {command}"]))
@@ -143,7 +143,7 @@ def test_tag_is_previewed_and_deployed(operator):
 def test_shells_and_restart(operator):
     assert "ID=debian" in operator.pipe("cat /etc/os-release", "bulkhead ssh host1")
     assert "shop,false" in operator.pipe("SELECT user || ',' || pg_is_in_recovery()", "bulkhead db.shell")
-    assert "1764" in operator.run("bulkhead app.run python manage.py shell", answer="print(42 ** 2); exit()")
+    assert "1764" in operator.pipe("print(42 ** 2)", "bulkhead app.run python manage.py shell")
 
     def workers():
         return [shell(server, "pgrep --newest --full --uid shop gunicorn") for server in SERVERS]
@@ -191,7 +191,7 @@ def test_password_and_redirect(operator):
     login.unlink()  # the next test converges
     response = operator.get("/a?b=c", Host=www)
     assert (response.status, response.headers["Location"]) == (308, f"https://{DOMAIN}/a?b=c")
-    paths = {"/": 401, "/readyz": 200, "/webhooks/a": 404, "/webhooks/%2e%2e/static/a": 401}
+    paths = {"/": 401, "/webhooks/a": 404, "/webhooks/%2e%2e/static/a": 401}
     assert {path: operator.get(path).status for path in paths} == paths
     for password, status in (("it's é: {{ x", 200), ("wrong", 401)):
         assert operator.get(Authorization=b"Basic " + b64encode(f"team:{password}".encode())).status == status

@@ -248,6 +248,12 @@ def test_settings_package_uses_its_production_module(tmp_path: Path) -> None:
     assert varying == {"ALLOWED_HOSTS": HOSTS}
 
 
+def test_committed_manifest_is_not_collected_again(tmp_path: Path) -> None:
+    files = {"shop/settings.py": 'STATIC_ROOT = "static"', "static/staticfiles.json": "{}"}
+    application, _, _ = inspected(tmp_path, files)
+    assert (application["static"]["directory"], application.get("build")) == ("static", None)
+
+
 def test_celery_with_its_scheduler(tmp_path: Path) -> None:
     application, _, _ = inspected(
         tmp_path,

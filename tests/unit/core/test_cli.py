@@ -27,7 +27,9 @@ from bulkhead.terminal import screen
 def test_command_names() -> None:
     assert set(namespace.task_names) == {
         "new", "app.inspect", "app.run", "secrets.generate", "check", "converge", "lab.up", "lab.down",
-        "app.check", "app.restart", "settings", "secrets.set", "secrets.edit", "secrets.rekey", "secrets.replace-ca", "db.load", "maintenance.on", "maintenance.off", "environment.add", "ssh", "db.shell", "db.dump",
+        "app.check", "app.restart", "settings", "secrets.set", "secrets.edit",
+        "secrets.rekey", "secrets.replace-ca", "db.load", "maintenance.on", "maintenance.off",
+        "environment.add", "ssh", "db.shell", "db.dump",
         "uploads.import",
         "cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies",
         "status", "queues", "ledger", "drill", "deploy", "rollback", "releases", "drain", "undrain",

@@ -37,6 +37,13 @@ def test_plain_lab_has_the_usual_hosts(state: Path) -> None:
     assert not state.exists()
 
 
+def test_object_store_replaces_the_volume_of_an_inspected_project(state: Path) -> None:
+    shutil.copytree(FILES / "examples/hello/inventory", shared := state.parent / "inventories/shared")
+    write(shared / "group_vars/all/volumes.yml", "volumes: [{id: uploads}]")
+    lab.choose_hosts(state, 3)
+    assert inventory_files.variable(lab_sources(state), "volumes") == []
+
+
 def test_three_hosts_run_the_example_without_vips(state: Path) -> None:
     lab.choose_hosts(state, 3)
     everywhere = ["load_balancers", "app_servers", "databases", "workers", "brokers", "object_stores"]
