@@ -26,6 +26,7 @@ NO_ALERT = {
         Code.monitor_outdated,
     ),
     "An operator's next step, which the command that caused it has printed.": (
+        Code.maintenance_mode,
         Code.postgres_restart_pending,
         Code.postgres_import_unfinished,
         Code.postgres_import_cleanup_due,

@@ -22,7 +22,8 @@ DOCS = ROOT / "docs"
 FENCED = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 # Not `/etc/bulkhead` or `inet bulkhead_firewall`. It ends at a comment, a pipe or the next command.
 INVOCATION = re.compile(r"(?:^ *(?:\$ )?|[;:&#] +)bulkhead +([^#|;&\n]+)", re.MULTILINE)
-GLOBAL_OPTIONS = {"--environment": 1, "--print-completion-script": 1, "--version": 0}  # and their values
+# With the number of their values.
+GLOBAL_OPTIONS = {"--environment": 1, "--env": 1, "--print-completion-script": 1, "--version": 0}
 
 
 def invocations(text: str) -> Iterator[str]:

@@ -256,6 +256,23 @@ def test_maintenance_mode_with_a_dead_host(operator):
     assert not poll_until(operator.findings, lambda codes: not codes, seconds=400, poll_seconds=10)
 
 
+@contextmanager
+def rebootable_servers():
+    """A container that reboots stops, and does not start by itself."""
+    stop = threading.Event()
+
+    def start_stopped():
+        while not stop.wait(3):
+            subprocess.run(["podman", "start", *SERVERS], capture_output=True)
+
+    (thread := threading.Thread(target=start_stopped)).start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
 def test_operator_is_removed(operator):
     def credentials():
         files = "/etc/bulkhead/pki/ca.crt /etc/bulkhead/pki/node.key /etc/haproxy/users.cfg"
@@ -266,8 +283,9 @@ def test_operator_is_removed(operator):
     password = shutil.copy(operator.project / ".vault-password", operator.reader.home)
     shell(FIRST, "cp /etc/bulkhead/pki/node.crt /etc/bulkhead/pki/node.key /root")
     *first, last = commands([], "team.md")
-    for command in first:
-        operator.run(command)
+    with rebootable_servers():
+        for command in first:
+            operator.run(command)
     assert can_log_in() == [False] * 3
     operator.run(
         f"env ANSIBLE_VAULT_PASSWORD_FILE={password} bulkhead settings", code=SettingsError.exit_code
