@@ -15,6 +15,7 @@
         haproxy_stats_user: operator
         haproxy_stats_password: example
         haproxy_stats_previous_logins: []
+        haproxy_site_login: {}
 
     - name: Look for a package
       bulkhead_packages:
