@@ -81,6 +81,12 @@ def hosts(settings: Settings, description: Description) -> None:
     name = next(iter(names), "PUBLIC_HOSTS" if "ALLOWED_HOSTS" in description.varying else "ALLOWED_HOSTS")
     description.varying[name] = Line(_HOSTS)
     description.state(f'ALLOWED_HOSTS = os.environ["{name}"].split(",")\n')
+    if re.search(r"""f['"]\.\{|'\.' \+|'\.(%s|\{\})'""", text):  # a dot before a configurable name
+        description.state('ALLOWED_HOSTS.append("." + ALLOWED_HOSTS[0])  # its subdomains\n')
+        description.remark(
+            "The project serves subdomains. They need a wildcard in DNS and in acme_names "
+            "(docs/certificates.md), so they do not work in the lab."
+        )
 
 
 def _hosts(variable: Variable, text: str) -> str:

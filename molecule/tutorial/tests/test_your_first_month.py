@@ -293,8 +293,10 @@ def test_operator_is_removed(operator):
     with operator.traffic():
         operator.run(last)
     assert credentials().isdisjoint(before)
-    for port in (2380, 8001, 9100):
-        request = f"curl -sko /dev/null --cert node.crt --key node.key https://{ADDRESSES[1]}:{port}"
+    for port in (2380, 8001, 3902):  # etcd, the web pool, the object store
+        request = (
+            f"curl --http1.1 -sko /dev/null --cert node.crt --key node.key https://{ADDRESSES[1]}:{port}"
+        )
         shell(FIRST, f"cd /etc/bulkhead/pki && {request} && cd /root && ! {request}")
     operator.run("bulkhead db.backup")
     assert not poll_until(operator.findings, lambda codes: not codes, seconds=400, poll_seconds=10)

@@ -716,3 +716,12 @@ def test_settings_that_are_nested_too_deeply(tmp_path: Path) -> None:
     settings = "ALLOWED_HOSTS = " + " + ".join(['[os.environ["HOST"]]'] * 900)
     with pytest.raises(SettingsError, match="nested too deeply"):
         operate(str(write(tmp_path / "shop", {"shop/settings.py": settings})))
+
+
+@pytest.mark.parametrize(
+    ("host", "is_kept"), [('f".{DOMAIN}"', True), ('"." + DOMAIN', True), ('".herokuapp.com"', False)]
+)
+def test_subdomains_of_the_sites_own_name_stay_allowed(host, is_kept, tmp_path):
+    settings = f'import os\nDOMAIN = os.environ["DOMAIN"]\nALLOWED_HOSTS = [{host}]\n'
+    *_, text = inspected(tmp_path, {"shop/settings.py": settings})
+    assert ("acme_names" in text, "ALLOWED_HOSTS.append" in overlay_of(tmp_path)) == (is_kept, is_kept)

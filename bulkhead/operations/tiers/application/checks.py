@@ -43,7 +43,7 @@ def judge(
     if warnings:
         lines.append(f"WARNING: check these settings, as loaded on {host} (docs/checks.md):")
         lines += _lines(warnings[:MAX_BRIEF_WARNINGS] if is_brief else warnings, with_fixes=not is_brief)
-        lines += [f"  To list all {len(warnings)} with their fixes, run: bulkhead app.check"] * is_brief
+        lines += [f"  {len(warnings)} in all. For the fixes, run: bulkhead app.check"] * is_brief
     elif not errors:
         lines.append(f"  The settings passed the checks on {host}")
     if empty and not is_brief:
