@@ -21,7 +21,12 @@ NOT_CONTACTED = re.compile(
     r"|^(DATABASES|MAILERS|EMAIL_HOST)\b|COOKIE_DOMAIN",
     re.IGNORECASE,
 )
-NOT_NETWORK = re.compile("file|sqlite|locmem|memory|cache|s3$|gs$|django|rpc|extension")  # schemes
+# Only their URLs name a host. Others do not, such as logging's ext://sys.stdout or s3://bucket.
+NETWORK_SCHEME = re.compile(
+    "http|^wss?$|redis|valkey|sentinel|amqp|postg|pgsql|mysql|mongo|memcache|elastic|smtp|imap|ldap|ftp"
+    "|tcp|udp|grpc|mqtt|kafka|nats",
+    re.IGNORECASE,
+)
 LOCAL = re.compile(r"(.*\.)?localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1\]")
 EXAMPLE = re.compile(r"(.*\.)?(example\.(com|org|net)|(your|my)-?domain\.\w+)|.*\.(example|invalid|test)")
 LOOKUP_SECONDS = 2
@@ -55,7 +60,7 @@ def _host(site: Site, value: Value) -> str:
     if NOT_CONTACTED.search(value.path) or is_overridden:
         return ""
     if url := URL.fullmatch(value.text):
-        host = "" if NOT_NETWORK.search(url["scheme"]) else url["host"].lower()
+        host = url["host"].lower() if NETWORK_SCHEME.search(url["scheme"]) else ""
     else:
         is_address = HOST_SETTING.fullmatch(value.name) or SITE_SETTING.fullmatch(value.path)
         host = bare["host"].lower().strip(".") if is_address and (bare := HOST.fullmatch(value.text)) else ""

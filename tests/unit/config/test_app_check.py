@@ -64,6 +64,7 @@ MIDDLEWARE += ["silk.middleware.SilkyMiddleware"]
 CSRF_COOKIE_SECURE = False
 import environ
 SENTRY_DSN = environ.Env().str("SENTRY_DSN", "")
+NO_HOSTS = {"stream": "ext://sys.stdout", "handler": "cfg://handlers", "deep_link": "shop://login"}
 """
     assert findings(Project(python, tmp_path, POSTGRES + HOST + STAGE + settings)) == {
         ("published_secret", "STRIPE_ENDPOINT_SECRET", True),
