@@ -99,7 +99,7 @@ def test_one_repository_is_restored_beside_the_live_one_and_then_replaces_it() -
 
 def test_a_filer_backs_up_its_own_disk() -> None:
     photo = "/srv/exports/volume2/media/photo.jpg"
-    on_node("nfs1", f"install -D -o 640 -g 640 -m 0600 /etc/hostname {photo}")
+    on_node("nfs1", f"echo nfs1 | install -D -o 640 -g 640 -m 0600 /dev/stdin {photo}")
     bulkhead("volumes.backup", "volume2", "--yes")
     on_node("nfs1", f"rm -r {photo}")
     assert "which has no files" in bulkhead("volumes.restore", "volume2", "--yes")
@@ -150,7 +150,7 @@ def test_a_mass_deletion_is_a_finding_until_it_is_accepted() -> None:
 @only_long
 def test_recovery_restores_all_volumes_on_rebuilt_hosts() -> None:
     photo = "/srv/exports/volume2/media/photo.jpg"
-    on_node("nfs1", f"install -D -o 640 -g 640 -m 0600 /etc/hostname {photo}")
+    on_node("nfs1", f"echo nfs1 | install -D -o 640 -g 640 -m 0600 /dev/stdin {photo}")
     bulkhead("volumes.backup", "--yes")
     before = heads(VOLUME)
     rebuild("worker1", "nfs1")
