@@ -211,7 +211,7 @@ def requested(openssl: Openssl, node: Node) -> dict[str, object]:
     )
     if not reason and node.read(AUTHORITIES) != parameters["trusted"]:
         reason = "the trusted CAs have changed"  # Patroni reads them again only with a new certificate
-    # Whoever had the old CA's key may also have a copy of the host's.
+    # Anyone who had the old CA's key may also have a copy of the host's.
     is_new_ca = parameters["replacing_ca"] and not openssl.accepted(
         node.read(CERTIFICATE), parameters["authority"]
     )
