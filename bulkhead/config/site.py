@@ -8,7 +8,7 @@ from bulkhead.config.forms import UrlPath
 from bulkhead.config.places import project
 from bulkhead.config.schema import Model, Name
 
-PASSWORD = "site_password"  # noqa: S105 - the variable that has it
+LOGIN_VARIABLE = "site_password"
 MAX_PAGE_BYTES = 30_000  # with its headers, it must fit HAProxy's tune.bufsize
 
 

@@ -28,9 +28,9 @@ def check(cluster: Cluster) -> list[Problem]:
 
 
 def _site(cluster: Cluster) -> Iterator[Problem]:
-    if (login := cluster.variable("site_login")) and not cluster.variable(site.PASSWORD):
-        hint = f"Run: bulkhead secrets.set {site.PASSWORD}"
-        yield Problem(cluster.where("site_login", login), "it has no password", site.PASSWORD, hint)
+    if (login := cluster.variable("site_login")) and not cluster.variable(site.LOGIN_VARIABLE):
+        hint = f"Run: bulkhead secrets.set {site.LOGIN_VARIABLE}"
+        yield Problem(cluster.where("site_login", login), "it has no password", site.LOGIN_VARIABLE, hint)
     if isinstance(page := cluster.variable("maintenance_page"), str):
         try:
             site.project_page(page)

@@ -36,7 +36,9 @@ def set_secret(name: str) -> None:
             "A value on the command line stays in your shell's history.",
             hint=f"Run: bulkhead secrets.set {name}",
         )
-    if name != site.PASSWORD and name not in (names := inventory.load().application.get("secrets") or ()):
+    if name != site.LOGIN_VARIABLE and name not in (
+        names := inventory.load().application.get("secrets") or ()
+    ):
         raise SettingsError(
             f"{name} is not in application.secrets ({listed(names)}).",
             hint="Add it there first. For the cluster's own secrets, run: bulkhead secrets.edit",
@@ -56,10 +58,10 @@ def set_secret(name: str) -> None:
             f"The value of {name} is empty or not valid.", hint="Use UTF-8 text up to 128 KiB."
         )
     change: dict[str, object] = {name: Verbatim(value) if first_template(value) else value}
-    if name != site.PASSWORD:
+    if name != site.LOGIN_VARIABLE:
         change = {APPLICATION_SECRETS: (file.values.get(APPLICATION_SECRETS) or {}) | change}
     file.completed(file.values | change, vault=False).save()
-    command = "converge" if name == site.PASSWORD else "deploy"
+    command = "converge" if name == site.LOGIN_VARIABLE else "deploy"
     print(screen.typed_again(f"Set {name} in {file.path}. To apply it, run: bulkhead {command}"))
 
 
