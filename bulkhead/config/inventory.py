@@ -22,6 +22,7 @@ from bulkhead.config.defaults import completed
 from bulkhead.config.kept_inventory import kept
 from bulkhead.config.places import FILES, INSTALLED, ansible_environment, ansible_inventory, project
 from bulkhead.config.sizes import HostCapacity, nodes_of
+from bulkhead.config.vault import password_hint
 from bulkhead.errors import SettingsError
 
 if TYPE_CHECKING:
@@ -290,10 +291,7 @@ def _explained(stderr: str, sources: str) -> SettingsError:
         return _no_lab()
     check_files(sources)
     if "vault" in message.lower():
-        return SettingsError(
-            f"Cannot read the inventory's secrets: {message}",
-            hint="Set the file with the vault's password: export ANSIBLE_VAULT_PASSWORD_FILE=...",
-        )
+        return SettingsError(f"Cannot read the inventory's secrets: {message}", hint=password_hint())
     return SettingsError(
         f"ansible-inventory failed: {message}",
         hint=f"The inventory is {_shown_sources(sources)}. To use another, set ANSIBLE_INVENTORY.",

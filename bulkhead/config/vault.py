@@ -12,6 +12,8 @@ from bulkhead.config.places import ansible_environment, project
 from bulkhead.errors import FailedError
 
 Action = Literal["encrypt", "decrypt"]
+# Git ignores it. After an interrupted `secrets.rekey`, some files need this password.
+PENDING_PASSWORD = ".ansible/new-vault-password"  # noqa: S105 - the file that has it
 
 
 def is_vault(text: str) -> bool:
@@ -24,6 +26,12 @@ def encrypted(texts: Sequence[str]) -> list[str]:
 
 def decrypted(texts: Sequence[str]) -> list[str]:
     return _run("decrypt", texts)
+
+
+def password_hint() -> str:
+    if (project() / PENDING_PASSWORD).exists():
+        return "A change of the vault password was interrupted. Continue it: bulkhead secrets.rekey"
+    return "Check the vault password: ANSIBLE_VAULT_PASSWORD_FILE is the path of its file."
 
 
 def _run(action: Action, texts: Sequence[str]) -> list[str]:
@@ -41,8 +49,7 @@ def _run(action: Action, texts: Sequence[str]) -> list[str]:
     )
     if process.returncode != 0:
         raise FailedError(
-            f"ansible-vault could not {action} the secrets. Nothing was changed.",
-            hint="Check the vault password: ANSIBLE_VAULT_PASSWORD_FILE is the path of its file.",
+            f"ansible-vault could not {action} the secrets. Nothing was changed.", hint=password_hint()
         )
     results: list[str] = json.loads(process.stdout)
     return results

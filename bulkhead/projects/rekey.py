@@ -12,17 +12,16 @@ from ansible.parsing.vault import VaultLib, VaultSecret
 
 from bulkhead.config.places import VAULT_PASSWORD, ansible_environment, project
 from bulkhead.config.private_file import replace_private
+from bulkhead.config.vault import PENDING_PASSWORD
 from bulkhead.errors import FailedError, SettingsError
 
-# Git ignores it. After an interruption, some files need this password, and the next run continues with it.
-PENDING = ".ansible/new-vault-password"
 # A whole file or a single value, as a block or in quotes.
 _CIPHERTEXT = re.compile(r'(\$ANSIBLE_VAULT;[\w.;-]+)((?:(?:\r?\n *|\\n)[0-9a-f]+(?=\r?\n|\\n|"|\Z))+)')
 _LINE = re.compile("[0-9a-f]+")
 
 
 def operate() -> None:
-    current, pending = project() / VAULT_PASSWORD, project() / PENDING
+    current, pending = project() / VAULT_PASSWORD, project() / PENDING_PASSWORD
     used = project() / ansible_environment().get("ANSIBLE_VAULT_PASSWORD_FILE", "")
     if used != current or not current.is_file() or current.is_symlink() or os.access(current, os.X_OK):
         raise SettingsError(

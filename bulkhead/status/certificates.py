@@ -1,7 +1,8 @@
-"""Certificates of hosts and CAs that have expired, or will soon."""
+"""Certificates of hosts and CAs that have expired, will soon, or are being replaced."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -19,6 +20,7 @@ CA_WARNING = timedelta(days=365)
 # As in roles/pki/defaults/main.yml.
 VALIDITY_DAYS, RENEW_DAYS, CUSTOM_VALIDITY_RENEW_DAYS = 820, 730, 90
 CA, HOST, OWN = "ca", "host", "own"
+PEM_HEADER = "-----BEGIN CERTIFICATE-----"
 
 
 @dataclass(frozen=True)
@@ -47,7 +49,31 @@ def certificates(judge: Judge) -> tuple[Certificate, ...]:
     if unreadable:
         message = f"the certificates on {listed(unreadable)} cannot be read"
         judge.report(Code.certificate_unreadable, unreadable, message, judge.converge("site"))
+    _report_old_ca(judge)
     return tuple(rows)
+
+
+def _report_old_ca(judge: Judge) -> None:
+    """In the last stage of a replacement, only the hosts have the second CA."""
+    hosts = [
+        node.host
+        for node in judge.facts.nodes.values()
+        if node.certificates.get("ca.crt", "").count(PEM_HEADER)
+        > _authorities(judge.inventory.host(node.host))
+    ]
+    if judge.inventory.variables.get("pki_second_ca_certificate"):
+        message = "the replacement of the CA is unfinished, so the old CA is still trusted"
+        judge.report(Code.old_ca_trusted, judge.inventory.everyone, message, "bulkhead secrets.replace-ca")
+    elif hosts:
+        message = f"a CA that is not in the inventory is trusted on {listed(hosts)}"
+        hint = f"check that you have the latest secrets file, then run: {judge.converge('site')}"
+        judge.report(Code.old_ca_trusted, hosts, message, hint)
+
+
+def _authorities(host: Host) -> float:
+    """How many CAs the host should trust. Any number, if only Ansible can evaluate them."""
+    text = str([host.variables.get(name) for name in ("pki_ca_certificate", "pki_trusted_certificates")])
+    return math.inf if "{" in text else text.count(PEM_HEADER) or math.inf
 
 
 def _of_host(host: Host, files: Mapping[str, str], now: datetime) -> Iterator[Certificate]:

@@ -40,6 +40,7 @@ class Code(Enum):
     certificate_unreadable = WARNING, ALL, "A host's certificate files cannot be parsed"
     ca_expiring = WARNING, ALL, "The CA certificate expires soon"
     ca_expired = CRITICAL, ALL, "The CA certificate has expired"
+    old_ca_trusted = NOTICE, ALL, "A replacement of the CA is unfinished, so hosts still trust the old one"
     version_outdated = WARNING, ALL, "A host was last converged by an older version of Bulkhead"
     converge_pending = WARNING, ALL, "The application's description changed since the last converge"
     settings_pending = WARNING, ALL, "Changed settings have not been deployed"

@@ -38,6 +38,9 @@ def test_interrupted_rekey_continues(project, monkeypatch):
         )
         with pytest.raises(FailedError):
             rekey.operate()
+    with pytest.raises(FailedError) as raised:
+        secrets.read(project / "inventories/a.yml")
+    assert raised.value.hint.endswith("bulkhead secrets.rekey")
     rekey.operate()
     assert (password := (project / ".vault-password").read_text()) != "old\n"
     texts = [

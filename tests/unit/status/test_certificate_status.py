@@ -80,6 +80,20 @@ def test_other_trusted_ca_matters_only_as_the_issuer() -> None:
     assert "Bulkhead other CA" in finding.what
 
 
+@pytest.mark.parametrize(
+    ("variables", "commands"),
+    [
+        ({"pki_second_ca_certificate": CA}, ["secrets.replace-ca"]),
+        ({}, ["converge"]),
+        ({"pki_trusted_certificates": [CA]}, []),
+        ({"pki_trusted_certificates": "{{ from_a_file }}"}, []),
+    ],
+)
+def test_unfinished_replacement_of_the_ca_names_the_next_command(variables, commands) -> None:
+    notices = see({"ca.crt": CA + pem(3000, 3652)}, pki_ca_certificate=CA, **variables).notices
+    assert [notice.hint.split()[-1] for notice in notices if notice.code == "old_ca_trusted"] == commands
+
+
 def test_certificate_that_a_service_still_uses_is_reported() -> None:
     assert len(see({"node.crt.previous": pem(30)}).findings) == 1
 
