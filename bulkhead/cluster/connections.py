@@ -109,9 +109,10 @@ class Connections:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def close(self) -> None:
+    def close(self, *hosts: str) -> None:
+        """Closes the connections to these hosts, or to all. The next command connects again."""
         with self._guard:
-            connections, self._open = list(self._open.values()), {}
+            connections = [self._open.pop(name) for name in hosts or [*self._open] if name in self._open]
             self._down.clear()
         for connection in connections:
             connection.close()

@@ -92,7 +92,8 @@ def status() -> View:
     """Returns the view of `bulkhead status` without starting a process, because tests poll often."""
     seen = view(environment(), gather(environment(), connections))
     if seen.unreachable:
-        connections.close()  # the connection to a restarted host is stale
+        # The connection to a restarted host is stale. New logins on all hosts would make the next poll late.
+        connections.close(*seen.unreachable)
     return seen
 
 
