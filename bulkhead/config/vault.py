@@ -12,8 +12,8 @@ from bulkhead.config.places import ansible_environment, project
 from bulkhead.errors import FailedError
 
 Action = Literal["encrypt", "decrypt"]
-# Git ignores it. After an interrupted `secrets.rekey`, some files need this password.
-PENDING_PASSWORD = ".ansible/new-vault-password"  # noqa: S105 - the file that has it
+# Git ignores it. After an interrupted `secrets.rekey`, some secrets need the password in it.
+REKEY_FILE = ".ansible/new-vault-password"
 
 
 def is_vault(text: str) -> bool:
@@ -29,7 +29,7 @@ def decrypted(texts: Sequence[str]) -> list[str]:
 
 
 def password_hint() -> str:
-    if (project() / PENDING_PASSWORD).exists():
+    if (project() / REKEY_FILE).exists():
         return "A change of the vault password was interrupted. Continue it: bulkhead secrets.rekey"
     return "Check the vault password: ANSIBLE_VAULT_PASSWORD_FILE is the path of its file."
 

@@ -12,7 +12,7 @@ from ansible.parsing.vault import VaultLib, VaultSecret
 
 from bulkhead.config.places import VAULT_PASSWORD, ansible_environment, project
 from bulkhead.config.private_file import replace_private
-from bulkhead.config.vault import PENDING_PASSWORD
+from bulkhead.config.vault import REKEY_FILE
 from bulkhead.errors import FailedError, SettingsError
 
 # A whole file or a single value, as a block or in quotes.
@@ -21,7 +21,7 @@ _LINE = re.compile("[0-9a-f]+")
 
 
 def operate() -> None:
-    current, pending = project() / VAULT_PASSWORD, project() / PENDING_PASSWORD
+    current, pending = project() / VAULT_PASSWORD, project() / REKEY_FILE
     used = project() / ansible_environment().get("ANSIBLE_VAULT_PASSWORD_FILE", "")
     if used != current or not current.is_file() or current.is_symlink() or os.access(current, os.X_OK):
         raise SettingsError(
