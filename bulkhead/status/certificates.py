@@ -58,8 +58,8 @@ def _report_old_ca(judge: Judge) -> None:
     hosts = [
         node.host
         for node in judge.facts.nodes.values()
-        if node.certificates.get("ca.crt", "").count(PEM_HEADER)
-        > _authorities(judge.inventory.host(node.host))
+        if "ca.crt" in node.certificates
+        and node.certificates["ca.crt"].count(PEM_HEADER) > _authorities(judge.inventory.host(node.host))
     ]
     if judge.inventory.variables.get("pki_second_ca_certificate"):
         message = "the replacement of the CA is unfinished, so the old CA is still trusted"
