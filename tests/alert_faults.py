@@ -72,7 +72,7 @@ def selectors() -> list[str]:
     rules = " or ".join(alert.expression for alert in alerts().values())
     rules = re.sub(r"\b(by|on|group_left|group_right) \(.*?\)|, \"[^\"]*\"", "", rules)
     tokens = re.findall(r"\b[a-z]\w*\b(?:\{.*?\}|(?! *\())", rules)
-    return sorted(set(tokens) - {"and", "or", "unless", "offset"})
+    return sorted(set(tokens) - {"and", "or", "unless", "offset", "group_left", "group_right"})
 
 
 def absent(expected: Sequence[str]) -> list[str]:

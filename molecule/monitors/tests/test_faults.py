@@ -54,7 +54,8 @@ ABSENT = re.compile(
         unit_failed | operation_(running|step|interrupted|end) | release_info\{release=""  # at times
         | cloud_address | load_balancer_certificate_days\{ | timer_ | \w+\{kind="beat"  # not in this lab
         | dns_failover_  # the scenario dead_host has it
-    )""",
+    ) | .*(object_store | uploads)  # the scenario uploads has it
+    """,
     re.VERBOSE,
 )
 
