@@ -77,6 +77,7 @@ class Played:
         self.silent: list[str] = []  # unreachable load balancers
         self.migrated = "Applying jobs.0002... OK\n"  # the output of migrations
         self.dead = False
+        self.preferred = ""  # the server that requests are steered to
         self.least = len(hosts)  # the fewest servers that were ever in service
         self.crashing: set[tuple[str, str]] = set()  # host and release: HAProxy retries on other servers
         self.asked_again: Counter[str] = Counter()
@@ -129,6 +130,10 @@ class Played:
             (self.drained.add if mark == "drain" else self.drained.discard)(host)
             self.least = min(self.least, len(self.serving()))
         return self.silent
+
+    def prefer(self, host: str, seconds: int) -> None:
+        self._call("prefer", host, str(seconds))
+        self.preferred = host if seconds else ""
 
     def down(self) -> list[str]:
         return [host for host, state in self.nodes.items() if (host, state.current) in self.bad]

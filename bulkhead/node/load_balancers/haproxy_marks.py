@@ -277,6 +277,10 @@ def change(mark: str, names: list[str]) -> None:
             print(f"{error}. The marks are on disk and apply when HAProxy starts.", file=sys.stderr)
         else:
             selected = chosen(state, names)
+            # HAProxy would use a preferred server even while it is drained.
+            preferred = ask(ADMIN_SOCKET, "get var proc.preferred")
+            if any(f"<{state[name]['srv_name']}>" in preferred for name in selected):
+                _set_variable("preferred_until", "int(0)")
             for name in selected:
                 if response := ask(ADMIN_SOCKET, f"set server {name} state {mark}").strip():
                     raise Refusal(f"{name}: HAProxy refused {mark}: {response}")
@@ -285,6 +289,22 @@ def change(mark: str, names: list[str]) -> None:
             if missed := [name for name in selected if mark_of(state[name]) != mark]:
                 raise Refusal(f"{', '.join(missed)}: HAProxy did not apply the mark {mark}.")
     show(state)
+
+
+def prefer(server: str, seconds: int) -> None:
+    """Steer requests to a server (templates/haproxy/pools.cfg.j2). A reload forgets this."""
+    with locked():
+        state = parse(ask(ADMIN_SOCKET, "show servers state"))
+        pools = [state[name] for name in chosen(state, [server]) if name.startswith("pool_")]
+        if not pools or any(mark_of(member) != "ready" for member in pools):
+            raise Refusal(f"{server} is drained, or is in no pool. See: haproxy-marks show")
+        _set_variable("preferred", f"str({pools[0]['srv_name']})")
+        _set_variable("preferred_until", f"date({seconds})")
+
+
+def _set_variable(name: str, expression: str) -> None:
+    if response := ask(ADMIN_SOCKET, f"experimental-mode on; set var proc.{name} expr {expression}").strip():
+        raise Refusal(f"HAProxy refused to set proc.{name}: {response}")
 
 
 def wait_while_starting(seconds: float = 10) -> State:
@@ -334,10 +354,15 @@ def main(arguments: list[str]) -> int:
         command.add_argument(
             "servers", nargs="+", metavar="SERVER", help="app1, or pool_web/app1 for one pool"
         )
+    command = commands.add_parser("prefer", help="steer light traffic to a server (deploys run this)")
+    command.add_argument("server", metavar="SERVER")
+    command.add_argument("seconds", type=int, metavar="SECONDS")
     options = parser.parse_args(arguments)
     try:
         if options.command in MARKS:
             change(options.command, options.servers)
+        elif options.command == "prefer":
+            prefer(options.server, options.seconds)
         else:
             {"show": show_live, "start": start, "reload": reload}[options.command]()
     except (Refusal, LateError, NotRunningError) as error:

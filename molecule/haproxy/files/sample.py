@@ -30,6 +30,8 @@ class Web(http.server.BaseHTTPRequestHandler):
         query = dict(urllib.parse.parse_qsl(url.query))
         if url.path == "/readyz":
             self.say(503 if (SWITCHES / "unready").exists() else 200)
+        elif query.get("crash") == NAME:
+            self.close_connection = True
         elif url.path == "/stream":
             self.stream()
         else:

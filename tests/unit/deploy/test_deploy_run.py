@@ -230,12 +230,12 @@ def test_workers_switch_first_and_their_schedulers_last() -> None:
     assert sorted(switches[4:]) == [f"switch worker0 {NEW}", f"switch worker1 {NEW}"]
 
 
-def test_two_schedulers_switch_in_parallel() -> None:
+def test_three_schedulers_switch_in_parallel() -> None:
     cluster = Played(hosts_of(2, workers=3))
-    original, barrier = cluster.switch, threading.Barrier(2)
+    original, barrier = cluster.switch, threading.Barrier(3)
 
     def meet(host: str, target: Target, later: Sequence[str] = (), **options: Any) -> str:
-        if host in ("worker0", "worker1") and not later:
+        if host.startswith("worker") and not later:
             barrier.wait(10)
         return original(host, target, later, **options)
 

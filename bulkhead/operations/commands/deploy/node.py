@@ -79,6 +79,7 @@ class Switcher:
         self._unanswered = unanswered  # TrafficWatch.unanswered
         self._answered_seconds = answered_seconds  # wait for users' requests this long, then send probes
         self._drain_lock = threading.Lock()
+        self.on_undrain: Callable[[str, str], None] = lambda _host, _release: None
         self.exposures: list[Exposure] = []
         self.left_drained: set[str] = set()
         self.left_on: dict[str, set[str]] = {}  # load balancer -> servers that it may still have drained
@@ -149,6 +150,7 @@ class Switcher:
         # Before the undrain, so that errors count against this release from the first request.
         self.exposures.append(Exposure(host, release, since))
         self._undrain(host)
+        self.on_undrain(host, release)
         self.wait(host, "in service", lambda server: server.serving, pools)
         unanswered = poll_until(
             lambda: self._unanswered(host, since),

@@ -58,7 +58,7 @@ from bulkhead.terminal.live import as_json
 from bulkhead.terminal.text import plural
 
 # Schedulers can switch in parallel: the new one starts before the old one stops, and only one is active.
-SCHEDULERS_AT_ONCE = 2
+SCHEDULERS_AT_ONCE = 3
 CONTINUE_OR_BACK = "To continue: bulkhead deploy --resume. To roll back: bulkhead rollback"
 FIX_AND_DEPLOY = "Fix the cause, then run: bulkhead deploy"
 

@@ -25,6 +25,7 @@ from bulkhead.operations.releases.program import START_DEADLINE_SECONDS, call
 from bulkhead.operations.releases.store.local import RELEASE_ID
 from bulkhead.operations.releases.store.staging import stage
 from bulkhead.operations.tiers.app_servers.drain import (
+    MARKS,
     Pools,
     RealPools,
 )
@@ -40,6 +41,7 @@ MIGRATE_DEADLINE_SECONDS = 900  # default of the role release
 MARGIN_SECONDS = 60  # what the program and systemd add to a deadline
 START_TIMEOUT_SECONDS = 60
 PROBE_TIMEOUT_SECONDS = 60
+PREFER_TIMEOUT_SECONDS = 5
 VERIFY_SECONDS = 30
 SMOKE_TEST_SECONDS = 20  # no request starts after this time
 CRASHED = 425  # from a server's queue, for a request whose process died
@@ -70,6 +72,8 @@ class DeployCluster(Pools, Protocol):
     def switch(
         self, host: str, target: Target, later: Sequence[str] = (), *, drained: bool = False
     ) -> str: ...
+
+    def prefer(self, host: str, seconds: int) -> None: ...
 
     def probe(self, host: str, release: str) -> list[str]: ...
 
@@ -205,6 +209,13 @@ class RealDeployCluster(RealPools):
             deadline = host.literal("release_migrate_deadline_seconds", MIGRATE_DEADLINE_SECONDS)
             migrate[host.name] = int(deadline) + MARGIN_SECONDS
         return switch, migrate
+
+    def prefer(self, host: str, seconds: int) -> None:
+        """Steers requests to the server. A load balancer that is down or outdated only slows the watch."""
+        self._connections.map_hosts(
+            self._inventory.hosts("load_balancers"),
+            lambda lb: MARKS.run(self._actions, lb, "prefer", host, seconds, seconds=PREFER_TIMEOUT_SECONDS),
+        )
 
     def probe(self, host: str, release: str) -> list[str]:
         """Sends requests from a load balancer to this server only, and returns the problems in its

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import threading
 import time
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Executor, ThreadPoolExecutor
 from dataclasses import replace
 from itertools import chain
 
+from bulkhead.cluster.traffic import unix_now
 from bulkhead.config.problem import listed
 from bulkhead.errors import FATAL, FailedError
+from bulkhead.operations.commands.deploy.judge.steering import Steering
 from bulkhead.operations.commands.deploy.judge.verdict import Verdict, judge
 from bulkhead.operations.commands.deploy.judge.watch import (
     Retries,
@@ -25,9 +28,12 @@ from bulkhead.operations.commands.deploy.settings import Settings
 from bulkhead.operations.skeleton.stop import StoppedError
 from bulkhead.operations.tiers.app_servers.pools import ServerPool, serving
 from bulkhead.operations.tiers.application.cluster import DeployCluster
+from bulkhead.terminal.text import plural
 
 POLL_SECONDS = 1.0
 SMOKE_TEST_SERVERS = 4  # of a batch; all run the same release
+# Steering shortens a watch by this factor at most, because one of many servers is due hardly any request.
+MAX_SPEEDUP = 3
 
 
 class Bake:
@@ -41,6 +47,13 @@ class Bake:
     ) -> None:
         self._settings, self._cluster, self._watch = settings, cluster, watch
         self._progress, self._stopping = progress, stopping
+        self._steering = Steering(cluster, watch, settings.bake_seconds)
+        if settings.bake_seconds and settings.bake_ends_early:
+            progress.switcher.on_undrain = self._steer
+
+    def _steer(self, host: str, release: str) -> None:
+        if release == self._progress.plan.target.id and not self._progress.going_back:
+            self._steering.start(host)
 
     def run(self, batch: Batch) -> list[str]:
         """Returns the hosts that were judged, and marks those that regressed as failed."""
@@ -52,7 +65,11 @@ class Bake:
             return []
         up_to = "up to " if self._settings.bake_ends_early else ""
         progress.say(f"Watching {names(judged)} for {up_to}{self._settings.bake_seconds} s")
-        verdicts = self._verdicts(judged)
+        background = ThreadPoolExecutor(1)
+        try:
+            verdicts = self._verdicts(judged, background)
+        finally:
+            background.shutdown(wait=False)  # a rollback must not wait for a smoke test
         for pool, verdict in verdicts.items():
             progress.say(f"  pool {pool}: {verdict.kind}: {verdict.summary}")
         summaries = {pool: f"{verdict.kind}: {verdict.summary}" for pool, verdict in verdicts.items()}
@@ -65,27 +82,47 @@ class Bake:
                 )
                 progress.fail(failure, switched=True)
         else:
+            self._steering.stop()
             low_traffic = any(verdict.kind == "inconclusive" for verdict in verdicts.values())
             self._probe(judged, low_traffic=low_traffic)
         return judged
 
-    def _verdicts(self, judged: Sequence[str]) -> Mapping[str, Verdict]:
+    def _verdicts(self, judged: Sequence[str], background: Executor) -> Mapping[str, Verdict]:
         """Returns the verdicts when the bake is over, or as soon as a pool regresses."""
         settings, cluster, switched = self._settings, self._cluster, self._progress.switched
         deadline = time.monotonic() + settings.bake_seconds
-        retries_before = count_retries(cluster.balancers(), cluster.pools)
+        balancers = cluster.balancers()
+        retries_before = count_retries(balancers, cluster.pools)
+        server_seconds = sum(unix_now() + settings.bake_seconds - switched[host] for host in judged)
+        servers = {pool.name: max(len(serving(pool, balancers)), len(judged)) for pool in cluster.pools}
+        # The last server needs its turn, however many requests were steered to the others.
+        turn = settings.bake_seconds / MAX_SPEEDUP / len(judged)
+        earliest_end = max(switched[host] for host in judged) + turn
         idle = self._watch.idle_pools() if settings.bake_ends_early else []
         smoke_tests = self._smoke_tests(judged, idle)
 
+        def due() -> dict[str, float]:
+            """Returns the requests by pool that a full watch would bring the batch without steering."""
+            return {pool: rate * server_seconds / servers[pool] for pool, rate in self._watch.rates().items()}
+
+        # These will need a smoke test, which can run meanwhile.
+        sparse = {pool for pool, count in due().items() if count < settings.bounds.least_requests} - set(idle)
+        early_tests = background.submit(self._smoke_tests, judged, sparse if settings.bake_ends_early else ())
+
         def current(retries_after: Retries) -> dict[str, Verdict]:
-            retries = retries_between(retries_before, retries_after)
-            real = self._watch.verdicts(switched, judged, min(switched.values()), settings.bounds, retries)
-            return {pool: _decisive(verdict, smoke_tests.get(pool)) for pool, verdict in real.items()}
+            real = self._judge_traffic(judged, retries_between(retries_before, retries_after))
+            tests = smoke_tests | _worse(early_tests.result() if early_tests.done() else {})
+            return {pool: _decisive(verdict, tests.get(pool)) for pool, verdict in real.items()}
+
+        def has_enough(pool: str, verdict: Verdict) -> bool:
+            if not self._steering.is_active:
+                return verdict.kind == "good"
+            return (verdict.kind == "good" or verdict.requests >= due()[pool]) and unix_now() >= earliest_end
 
         def is_over(verdicts: Mapping[str, Verdict]) -> bool:
             # Any error is a reason to keep watching.
             is_clear = all(
-                not verdict.errors and (verdict.kind == "good" or pool in idle)
+                not verdict.errors and (pool in idle or has_enough(pool, verdict))
                 for pool, verdict in verdicts.items()
             )
             return (settings.bake_ends_early and is_clear) or time.monotonic() > deadline
@@ -93,6 +130,8 @@ class Bake:
         while not _worse(verdicts := current({})):
             if self._stopping.is_set():
                 raise StoppedError
+            if any(verdict.errors for verdict in verdicts.values()):
+                self._steering.stop()
             if is_over(verdicts):
                 # Users do not notice retried requests, so counting them can wait until the end.
                 verdicts = current(count_retries(cluster.balancers(), cluster.pools))
@@ -102,8 +141,20 @@ class Bake:
         if settings.bake_ends_early and not _worse(verdicts):
             # One server of many can get too few requests although its pool is not idle.
             undecided = {pool for pool, verdict in verdicts.items() if verdict.kind == "inconclusive"}
-            for pool, smoke_test in self._smoke_tests(judged, undecided - set(idle)).items():
+            tests = early_tests.result() | self._smoke_tests(judged, undecided.difference(idle, sparse))
+            for pool, smoke_test in tests.items():
                 verdicts[pool] = _decisive(verdicts[pool], smoke_test)
+        return verdicts
+
+    def _judge_traffic(self, judged: Sequence[str], retries: Counter[tuple[str, str]]) -> dict[str, Verdict]:
+        """If the batch has errors, those of earlier batches count too: each alone may have too few."""
+        switched, bounds = self._progress.switched, self._settings.bounds
+        started = min(switched.values())
+        verdicts = self._watch.verdicts(switched, judged, started, bounds, retries)
+        if any(verdict.errors for verdict in verdicts.values()):
+            hosts = switched.keys() - self._progress.failed
+            overall = _worse(self._watch.verdicts(switched, hosts, started, bounds, retries))
+            verdicts |= {pool: verdict for pool, verdict in overall.items() if verdicts[pool].errors}
         return verdicts
 
     def _smoke_tests(self, judged: Sequence[str], pools: Collection[str]) -> dict[str, Verdict]:
@@ -163,4 +214,7 @@ def _decisive(real: Verdict, smoke_test: Verdict | None) -> Verdict:
     """Successful requests of a smoke test never hide the errors of users."""
     if smoke_test is None or (smoke_test.kind != "worse" and (real.errors or real.kind == "worse")):
         return real
+    if real.requests:
+        users = f"{real.errors or 'none'} of {plural(real.requests, 'request')} from users failed"
+        return replace(smoke_test, summary=f"{smoke_test.summary}; {users}")
     return smoke_test

@@ -34,6 +34,7 @@ class Verdict:
     kind: Literal["good", "worse", "inconclusive"]
     summary: str
     errors: int = 0  # of the switched servers
+    requests: int = 0  # that users sent to them
 
 
 def judge(

@@ -7,7 +7,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Protocol
 
 from bulkhead.cluster.traffic import Request, Second, per_second, unix_now
@@ -90,11 +90,14 @@ class TrafficWatch:
         requested = {request.pool for request in latest}
         return {pool: pool in requested for pool in self._http_pools if pool not in answered}
 
+    def rates(self) -> dict[str, float]:
+        """Returns each pool's requests per second since the deploy started."""
+        counts = Counter(request.pool for request in self.poll())
+        return {pool: counts[pool] / (time.monotonic() - self._started) for pool in self._pools}
+
     def idle_pools(self) -> list[str]:
         """Returns the pools that have no traffic, or only as little as an uptime monitor sends."""
-        counts = Counter(request.pool for request in self.poll())
-        limit = IDLE_REQUESTS_PER_SECOND * (time.monotonic() - self._started)
-        return [pool for pool in self._pools if counts[pool] <= limit]
+        return [pool for pool, rate in self.rates().items() if rate <= IDLE_REQUESTS_PER_SECOND]
 
     def verdicts(
         self,
@@ -123,8 +126,13 @@ class TrafficWatch:
             retried_by_rest = sum(
                 count for (name, host), count in spared.items() if name == pool and host not in back
             )
-            baseline = rest or [request for request in in_pool if request.at < began]
-            verdicts[pool] = judge(new, baseline, bounds, (retried, retried_by_rest))
+            earlier = [request for request in in_pool if request.at < began]
+            baseline = rest or earlier
+            # Steering leaves the other servers too few requests to compare latencies.
+            if len(rest) < bounds.least_requests and not any(request.failed for request in rest + earlier):
+                baseline = rest + earlier
+            verdict = judge(new, baseline, bounds, (retried, retried_by_rest))
+            verdicts[pool] = replace(verdict, requests=len(new))
         return verdicts
 
     def lost(self, spans: Collection[ServicePeriod]) -> tuple[int, int]:
