@@ -40,6 +40,8 @@ class ActionModule(ActionBase):
             own & SATISFIED_BY.get(argument, set()) for argument in arguments.items() if argument[0] != "name"
         ):
             return {**result, "changed": False}
+        if arguments.get("enabled") is True and "UnitFileState=disabled" in own:
+            arguments["daemon_reload"] = False  # `systemctl enable` reloads anyway, before the start
         module = "ansible.builtin.systemd_service"
         return {**result, **self._execute_module(module, module_args=arguments, task_vars=task_vars)}
 
