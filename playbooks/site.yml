@@ -11,6 +11,10 @@
 - name: Base
   ansible.builtin.import_playbook: base.yml
 
+# Starts no service.
+- name: Packages
+  ansible.builtin.import_playbook: packages.yml
+
 # Before any service listens, and so that the other hosts admit a new one before it joins. Optional.
 - name: Firewall
   ansible.builtin.import_playbook: firewall.yml

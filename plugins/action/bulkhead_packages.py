@@ -11,7 +11,7 @@ index. On a fresh host without them, a dry run lists the missing packages withou
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -28,9 +28,12 @@ DAY_SECONDS = 86_400
 
 # The module would install it too, but always updates the index first, and then fails under Mitogen.
 BINDINGS = "python3-apt"
-_INSTALL = f"apt-get install -qq --no-install-recommends -o DPkg::Lock::Timeout=60 {BINDINGS}"
-INSTALL_BINDINGS = (
-    f"export DEBIAN_FRONTEND=noninteractive; {_INSTALL} || {{ apt-get update -qq; {_INSTALL}; }}"
+SCRIPT = Path(__file__).with_name("apt-install.sh")
+LOG = "/var/log/bulkhead-apt.log"
+# In its own session and with its own output, dpkg survives a lost connection. The next run waits for it.
+DETACHED = (
+    f'setsid --fork --wait flock --close /run/bulkhead-apt.lock "$@" </dev/null >{LOG} 2>&1'
+    f" || {{ tail --lines=15 {LOG}; exit 1; }}"
 )
 
 
@@ -54,12 +57,17 @@ class ActionModule(ActionBase):
             return {**result, "changed": False}
         record.unlink(missing_ok=True)  # apt may remove others
         missing = sorted(set(names) - installed)
+        changed = {**result, "changed": True, "diff": {"prepared": f"Install: {' '.join(missing)}"}}
         if self._task.check_mode and not (BINDINGS in installed and self._has_index()):
-            return {**result, "changed": True, "diff": {"prepared": f"Install: {' '.join(missing)}"}}
+            return changed
+        if not self._task.check_mode and "policy_rc_d" in self._task.args:
+            # The module reads the index twice more, and leaves its policy-rc.d behind if it is killed.
+            self._apt_get(names, self._task.args["policy_rc_d"])
+            return changed if self._installed() != installed else {**result, "changed": False}
         if BINDINGS not in installed:
-            self._install_bindings()
+            self._apt_get([BINDINGS])
             if missing == [BINDINGS]:
-                return {**result, "changed": True}
+                return changed
         arguments = {"install_recommends": False, "update_cache": True, **self._task.args}
         for valid_seconds in (DAY_SECONDS, 0):
             apt_result = self._execute_module(
@@ -76,12 +84,12 @@ class ActionModule(ActionBase):
         query = ["apt-get", "indextargets", "--format", "$(FILENAME)", "Created-By: Packages"]
         return bool(self._low_level_execute_command(shlex.join(query))["stdout_lines"])
 
-    def _install_bindings(self) -> None:
-        process = self._low_level_execute_command(shlex.join(["sh", "-c", INSTALL_BINDINGS]))
+    def _apt_get(self, names: Sequence[str], policy: object = "") -> None:
+        script = ["sh", "-c", SCRIPT.read_text(), SCRIPT.name, str(policy), *names]
+        process = self._low_level_execute_command(shlex.join(["sh", "-c", DETACHED, "sh", *script]))
         if process["rc"] != 0:
-            raise AnsibleActionFail(
-                f"apt cannot install {BINDINGS}: {process['stderr'] or process['stdout']}"
-            )
+            output = process["stdout"] or process["stderr"]
+            raise AnsibleActionFail(f"apt cannot install {', '.join(names)} (see {LOG}):\n{output}")
 
     def _record(self, task_vars: Mapping[str, Any]) -> Path:
         """The file with the host's packages. Ansible removes it at the end of the run."""

@@ -57,3 +57,17 @@ def test_table_of_ports_is_current() -> None:
     command = [sys.executable, "scripts/tier_reference.py", "--check"]
     result = subprocess.run(command, cwd=FILES, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr
+
+
+def test_packages_are_installed_ahead_only_if_a_role_of_the_tier_needs_them() -> None:
+    (play,) = plays_of(FILES / "playbooks/packages.yml", FILES)
+    version = yaml.safe_load((FILES / "roles/postgres/vars/main.yml").read_text())["__postgres_version"]
+    for group, packages in play.definition["vars"]["__packages_by_tier"].items():
+        plays = plays_of(FILES / f"playbooks/{TIERS[group].playbook}.yml", FILES)
+        roles = {role for play in plays for role in play.roles}
+        files = [file for role in roles for file in FILES.glob(f"roles/{role}/tasks/install.yml")]
+        arguments = [
+            task.get("bulkhead_packages") for file in files for task in yaml.safe_load(file.read_text())
+        ]
+        needed = re.findall(r"[\w+-]+", str(arguments).replace("{{ __postgres_version }}", str(version)))
+        assert set(packages["names"]) <= set(needed), group

@@ -66,11 +66,10 @@ def test_apt_is_skipped_when_everything_is_installed(run: Any) -> None:
     ids=["unknown", "one lacks", "removed, settings left", "interrupted"],
 )
 def test_apt_runs_when_a_package_is_missing(run: Any, dpkg_lines: list[str]) -> None:
-    result, given = run(dpkg_lines, name=["haproxy", "python3"], policy_rc_d=101)
+    result, given = run(dpkg_lines, name=["haproxy", "python3"])
     assert result == {"changed": True}
     [arguments] = given
     assert arguments["name"] == ["haproxy", "python3"]
-    assert arguments["policy_rc_d"] == 101
     assert arguments["update_cache"] is True
 
 
@@ -104,7 +103,9 @@ def test_dry_run_on_a_fresh_host_lists_packages_without_apt(
 
 
 def test_dry_run_asks_apt_where_it_can(run: Any) -> None:
-    assert run(["installed python3-apt"], fails=2, check_mode=True, name="haprxy")[0]["failed"]
+    assert run(["installed python3-apt"], fails=2, check_mode=True, name="haprxy", policy_rc_d=101)[0][
+        "failed"
+    ]
 
 
 @pytest.mark.parametrize("name", [None, [], [7]])

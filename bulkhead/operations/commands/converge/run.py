@@ -24,7 +24,17 @@ from bulkhead.operations.skeleton.playbooks import (
 )
 
 # Playbooks that do not converge a tier. Other commands run them.
-OTHERS = ("site", "preflight", "deploy", "rollback", "failover", "old_logins", "fencing", "recovery")
+OTHERS = (
+    "site",
+    "preflight",
+    "deploy",
+    "rollback",
+    "failover",
+    "old_logins",
+    "fencing",
+    "recovery",
+    "packages",
+)
 
 
 def tiers() -> list[str]:
