@@ -108,6 +108,17 @@ def test_errors_of_all_batches_add_up(deploy):
     ).releases() == {OLD}
 
 
+def test_retries_before_the_watch_count(deploy, monkeypatch):
+    switch = Site.switch
+
+    def crash_meanwhile(site, host, *arguments, **options):
+        site.asked_again["app2"] += 10 * (host == "app3")
+        return switch(site, host, *arguments, **options)
+
+    monkeypatch.setattr(Site, "switch", crash_meanwhile)
+    assert deploy(1).releases() == {OLD}
+
+
 def test_fault_of_the_last_server_is_caught(deploy):
     assert deploy(4, lambda host: host == "app3").releases() == {OLD}
 

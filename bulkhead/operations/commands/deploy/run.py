@@ -244,6 +244,7 @@ class Run:
                 progress.sweep()
                 raise FailedError(f"{error.message}{self.ends()}", hint=error.hint) from None
         except StoppedError:
+            self._bake.steering.stop()
             progress.sweep()
             raise CancelledError(
                 f"Stopped (Ctrl-C) at step {progress.step} of {self._plan.steps}. Switched: "
@@ -416,6 +417,7 @@ class Run:
         """Rolls back, or stops in place with `--on-failure hold`."""
         if self._plan.operation == DEPLOY and self._settings.on_failure != "hold":
             self._rollback.run()
+        self._bake.steering.stop()
         progress = self._progress
         progress.sweep()
         progress.write("held", nodes=list(progress.switched))

@@ -47,13 +47,18 @@ class Bake:
     ) -> None:
         self._settings, self._cluster, self._watch = settings, cluster, watch
         self._progress, self._stopping = progress, stopping
-        self._steering = Steering(cluster, watch, settings.bake_seconds)
-        if settings.bake_seconds and settings.bake_ends_early:
+        self.steering = Steering(cluster, watch, settings.bake_seconds)
+        self._retries_before: Retries = {}
+        servers = sum(node.has_pools for node in progress.plan.nodes.values())
+        if settings.bake_seconds and settings.bake_ends_early and servers > 1:
             progress.switcher.on_undrain = self._steer
 
     def _steer(self, host: str, release: str) -> None:
         if release == self._progress.plan.target.id and not self._progress.going_back:
-            self._steering.start(host)
+            self.steering.start(host)
+            # A server may get its requests before the watch, while the next one switches.
+            if self.steering.is_active and not self._retries_before:
+                self._retries_before = count_retries(self._cluster.balancers(), self._cluster.pools)
 
     def run(self, batch: Batch) -> list[str]:
         """Returns the hosts that were judged, and marks those that regressed as failed."""
@@ -82,7 +87,7 @@ class Bake:
                 )
                 progress.fail(failure, switched=True)
         else:
-            self._steering.stop()
+            self.steering.stop()
             low_traffic = any(verdict.kind == "inconclusive" for verdict in verdicts.values())
             self._probe(judged, low_traffic=low_traffic)
         return judged
@@ -92,7 +97,10 @@ class Bake:
         settings, cluster, switched = self._settings, self._cluster, self._progress.switched
         deadline = time.monotonic() + settings.bake_seconds
         balancers = cluster.balancers()
-        retries_before = count_retries(balancers, cluster.pools)
+        retries_before, self._retries_before = (
+            self._retries_before or count_retries(balancers, cluster.pools),
+            {},
+        )
         server_seconds = sum(unix_now() + settings.bake_seconds - switched[host] for host in judged)
         servers = {pool.name: max(len(serving(pool, balancers)), len(judged)) for pool in cluster.pools}
         # The last server needs its turn, however many requests were steered to the others.
@@ -115,7 +123,7 @@ class Bake:
             return {pool: _decisive(verdict, tests.get(pool)) for pool, verdict in real.items()}
 
         def has_enough(pool: str, verdict: Verdict) -> bool:
-            if not self._steering.is_active:
+            if not self.steering.is_active:
                 return verdict.kind == "good"
             return (verdict.kind == "good" or verdict.requests >= due()[pool]) and unix_now() >= earliest_end
 
@@ -131,7 +139,7 @@ class Bake:
             if self._stopping.is_set():
                 raise StoppedError
             if any(verdict.errors for verdict in verdicts.values()):
-                self._steering.stop()
+                self.steering.stop()
             if is_over(verdicts):
                 # Users do not notice retried requests, so counting them can wait until the end.
                 verdicts = current(count_retries(cluster.balancers(), cluster.pools))
