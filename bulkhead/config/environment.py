@@ -197,7 +197,7 @@ class Environment(Lenient):
     deploy_bake_seconds: NonNegative | None = Field(
         None,
         description="Time that a deploy watches the switched servers after each batch. Default: until there "
-        "is a verdict, at most 30 s.",
+        "is a verdict, at most 30 s, or 60 s after errors.",
     )
     deploy_on_failure: Literal["rollback", "hold"] = Field(
         "rollback", description="What a deploy does when too many hosts fail."

@@ -1,5 +1,6 @@
 """Deploys to three servers with a trickle of traffic, on a simulated clock."""
 
+import itertools
 import random
 import time
 from collections import Counter
@@ -117,6 +118,14 @@ def test_retries_before_the_watch_count(deploy, monkeypatch):
 
     monkeypatch.setattr(Site, "switch", crash_meanwhile)
     assert deploy(1).releases() == {OLD}
+
+
+@pytest.mark.parametrize("first", range(5))
+def test_canary_that_fails_every_fifth_request_is_the_only_server_to_switch(deploy, first):
+    numbers = itertools.count(first)
+    site = deploy(1, lambda _: next(numbers) % 5 == 0)
+    assert f"switch app2 {NEW}" not in site.asked
+    assert sum(request.failed for request in site.log) == 3
 
 
 def test_fault_of_the_last_server_is_caught(deploy):

@@ -133,13 +133,20 @@ class Bake:
                 not verdict.errors and (pool in idle or has_enough(pool, verdict))
                 for pool, verdict in verdicts.items()
             )
-            return (settings.bake_ends_early and is_clear) or time.monotonic() > deadline
+            overtime = settings.bake_seconds if settings.bake_ends_early and _is_suspect(verdicts) else 0
+            return (settings.bake_ends_early and is_clear) or time.monotonic() > deadline + overtime
 
+        warned = False
         while not _worse(verdicts := current({})):
             if self._stopping.is_set():
                 raise StoppedError
             if any(verdict.errors for verdict in verdicts.values()):
                 self.steering.stop()
+            if settings.bake_ends_early and not warned and _is_suspect(verdicts):
+                warned = True
+                self._progress.say(
+                    f"  A request failed, so the watch may take {settings.bake_seconds} s longer"
+                )
             if is_over(verdicts):
                 # Users do not notice retried requests, so counting them can wait until the end.
                 verdicts = current(count_retries(cluster.balancers(), cluster.pools))
@@ -216,6 +223,10 @@ class Bake:
 
 def _worse(verdicts: Mapping[str, Verdict]) -> dict[str, Verdict]:
     return {pool: verdict for pool, verdict in verdicts.items() if verdict.kind == "worse"}
+
+
+def _is_suspect(verdicts: Mapping[str, Verdict]) -> bool:
+    return any(verdict.is_suspect for verdict in verdicts.values())
 
 
 def _decisive(real: Verdict, smoke_test: Verdict | None) -> Verdict:

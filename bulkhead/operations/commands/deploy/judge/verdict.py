@@ -35,6 +35,7 @@ class Verdict:
     summary: str
     errors: int = 0  # of the switched servers
     requests: int = 0  # that users sent to them
+    is_suspect: bool = False  # only they have errors, but there are too few requests to decide
 
 
 def judge(
@@ -64,6 +65,7 @@ def judge(
             "inconclusive",
             f"a verdict needs {bounds.least_requests} requests; {summary}",
             errors,
+            is_suspect=bool(errors and not rest_errors),
         )
     slow = _slower(new, rest, bounds.latency_factor)
     if slow:
