@@ -5,6 +5,7 @@ import random
 import time
 from collections import Counter
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 import test_deploy_run
@@ -126,6 +127,16 @@ def test_canary_that_fails_every_fifth_request_is_the_only_server_to_switch(depl
     site = deploy(1, lambda _: next(numbers) % 5 == 0)
     assert f"switch app2 {NEW}" not in site.asked
     assert sum(request.failed for request in site.log) == 3
+
+
+def test_steering_stops_when_the_site_becomes_busy():
+    cluster, rates = Played(hosts_of(3)), {"web": 9}
+    control = steering.Steering(cluster, SimpleNamespace(poll=list, rates=lambda: rates), 30)
+    control.start("app2")
+    assert cluster.preferred == "app2"
+    rates["web"] = 11
+    control.start("app3")
+    assert not cluster.preferred
 
 
 def test_fault_of_the_last_server_is_caught(deploy):

@@ -22,12 +22,13 @@ class Steering:
         return bool(self._host)
 
     def start(self, host: str) -> None:
+        is_light = IDLE_REQUESTS_PER_SECOND < sum(self._watch.rates().values()) <= MAX_REQUESTS_PER_SECOND
         # After an error, the verdict needs the other servers' error rate as its baseline.
-        if any(request.failed for request in self._watch.poll()):
-            self.stop()
-        elif IDLE_REQUESTS_PER_SECOND < sum(self._watch.rates().values()) <= MAX_REQUESTS_PER_SECOND:
+        if is_light and not any(request.failed for request in self._watch.poll()):
             self._host = host
             self._cluster.prefer(host, self._seconds)
+        else:
+            self.stop()
 
     def stop(self) -> None:
         host, self._host = self._host, ""
