@@ -7,6 +7,7 @@ from bulkhead.moved import Finder
 __version__ = "0.3.0"
 # The format of the data on hosts, stored as /var/lib/bulkhead/format. Raise it when an older version would
 # misread that data: it then refuses the host. 0.1.0 is format 1, without a file.
-FORMAT = 1
+# Only a cluster with several applications has format 2.
+FORMAT = 2
 
 sys.meta_path.insert(0, Finder())

@@ -10,6 +10,12 @@
     - role: release
     - role: gunicorn
     - role: repository_ssh
+  tasks:
+    - name: Repeat this for the additional applications
+      ansible.builtin.include_tasks: tasks/application.yml
+      vars: {application_roles: [release, gunicorn]}
+      loop: "{{ additional_applications }}"
+      loop_control: {loop_var: application_scope}
   post_tasks:
     - name: Finish the play
       bulkhead_checkpoint: {end_of_play: true}

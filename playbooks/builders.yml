@@ -5,6 +5,12 @@
   vars: {independent_hosts: true}
   roles:
     - role: builder
+  tasks:
+    - name: Repeat this for the additional applications
+      ansible.builtin.include_tasks: tasks/application.yml
+      vars: {application_roles: [builder]}
+      loop: "{{ additional_applications }}"
+      loop_control: {loop_var: application_scope}
   post_tasks:
     - name: Finish the play
       bulkhead_checkpoint: {end_of_play: true}

@@ -8,6 +8,12 @@
       tags: pki
     - role: valkey
       tags: valkey
+  tasks:
+    - name: Repeat this for the additional applications
+      ansible.builtin.include_tasks: tasks/application.yml
+      vars: {application_roles: [valkey]}
+      loop: "{{ additional_caches }}"
+      loop_control: {loop_var: application_scope}
   post_tasks:
     - name: Finish the play
       bulkhead_checkpoint: {end_of_play: true}

@@ -22,6 +22,14 @@
       ansible.builtin.import_role:
         name: exporters
       tags: exporters
+
+    - name: Export the metrics of the additional applications
+      ansible.builtin.include_tasks: tasks/application.yml
+      vars:
+        application_roles: [exporters]
+        application_tasks: "{{ 'facts.yml' if exporters_monitors else 'facts_absent.yml' }}"
+      loop: "{{ additional_applications }}"
+      loop_control: {loop_var: application_scope}
   post_tasks:
     - name: Finish the play
       bulkhead_checkpoint: {end_of_play: true}

@@ -19,7 +19,7 @@
     __may_revoke: >-
       {{ __everyone_is_converged
          and groups | tier_hosts(runs_application=true) | map('extract', hostvars, '__logins_in_use')
-             | map(attribute='rc', default=1) | select | length == 0 }}
+             | map(attribute='results', default=[{}]) | flatten | map(attribute='rc', default=1) | select | length == 0 }}
   tasks:
     - name: Retire PgBouncer if the application no longer uses it
       ansible.builtin.include_role:
@@ -34,7 +34,8 @@
       block:
         - name: Wait until the application uses only the new logins
           ansible.builtin.command:
-            argv: [/usr/local/lib/bulkhead/release, logins, "{{ release_environment.DATABASE_USER }}", --wait, "60"]
+            cmd: /usr/local/lib/bulkhead/release{{ item.suffix }} logins {{ item.login | quote }} --wait 60
+          loop: "{{ application_logins }}"
           when: inventory_hostname in groups | tier_hosts(runs_application=true) and __everyone_is_converged
           register: __logins_in_use
           changed_when: false # read-only
@@ -63,10 +64,24 @@
             tasks_from: old_logins.yml
           when: inventory_hostname in groups[caches_group] | default([]) and __may_revoke
 
+        - name: Remove those of the additional applications
+          ansible.builtin.include_tasks: tasks/application.yml
+          vars: {application_roles: [valkey], application_tasks: old_logins.yml}
+          loop: "{{ additional_caches }}"
+          loop_control: {loop_var: application_scope}
+          when: inventory_hostname in groups[caches_group] | default([]) and __may_revoke
+
         - name: Revoke the old keys to the uploads
           ansible.builtin.include_role:
             name: garage
             tasks_from: old_logins.yml
+          when: inventory_hostname in (groups | tier_hosts(group='object_stores'))[:1] and __may_revoke
+
+        - name: Revoke those of the additional applications
+          ansible.builtin.include_tasks: tasks/application.yml
+          vars: {application_roles: [garage], application_tasks: old_logins.yml}
+          loop: "{{ additional_applications }}"
+          loop_control: {loop_var: application_scope}
           when: inventory_hostname in (groups | tier_hosts(group='object_stores'))[:1] and __may_revoke
   post_tasks:
     - name: Finish the play

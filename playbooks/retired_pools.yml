@@ -8,9 +8,10 @@
     - name: Remove services of pools that are no longer in the inventory
       ansible.builtin.command:
         cmd: >-
-          /usr/local/lib/bulkhead/release retire {{ '--dry-run' if ansible_check_mode else '' }}
-          {{ gunicorn_pools | map(attribute='name') | join(' ') }}
-        removes: /usr/local/lib/bulkhead/release
+          /usr/local/lib/bulkhead/release{{ item.suffix }} retire {{ '--dry-run' if ansible_check_mode else '' }}
+          {{ item.pools }}
+        removes: /usr/local/lib/bulkhead/release{{ item.suffix }}
+      loop: "{{ application_pools }}"
       register: retired_pools
       changed_when: retired_pools.stdout is search('remove')
       check_mode: false
@@ -20,8 +21,9 @@
     - name: Let later converges check for retired pools
       bulkhead_check:
         succeeds: >-
-          /usr/local/lib/bulkhead/release retire --dry-run {{ gunicorn_pools | map(attribute='name') | join(' ') }}
+          /usr/local/lib/bulkhead/release{{ item.suffix }} retire --dry-run {{ item.pools }}
           | grep --line-regexp unchanged
+      loop: "{{ application_pools }}"
 
     - name: Close the ports of retired pools
       ansible.builtin.include_role:

@@ -68,6 +68,7 @@ class Alert:
     def command(self) -> str:
         """Without the environment, and with labels in capitals."""
         command = re.sub(r"--environment \{\{.*?\}\} ", "", self.annotations["command"])
+        command = command.partition("{{ with $labels.application")[0]
         return re.sub(r"\{\{ \$labels\.(\w+) \}\}", lambda label: label[1].upper(), command)
 
 

@@ -28,6 +28,7 @@ from bulkhead.cli import (
 )
 from bulkhead.cli import operations as on
 from bulkhead.cli.options import make_fab_strict
+from bulkhead.cli.selection import add_app_options
 
 # Most objects are modules, which live until exit. Scanning them takes a tenth of a short command's time.
 gc.freeze()
@@ -77,6 +78,7 @@ namespace = Collection(
     uploads=uploads.collection,
     repos=Collection("repos", on.move),
 )
+add_app_options(namespace)
 
 # The sections of `bulkhead --help`.
 COMMANDS = {
@@ -85,6 +87,7 @@ COMMANDS = {
         *("settings", "secrets.set", "ssh", "db.shell", "converge"),
     ),
     "Start": ("new", "environment.add", "app.inspect", "app.check", "check", "lab.up", "lab.down"),
+    "Several applications": ("app.add", "app.remove", "app.delete"),
     "Secrets": ("secrets", "secrets.edit", "secrets.rekey", "secrets.replace-ca"),
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
     "Inspect": ("queues", "volumes", "releases", "ledger", "lb.invariants"),

@@ -50,4 +50,44 @@ def restart(_context: Context, yes: bool = False, dry_run: bool = False) -> None
         operate(*started)
 
 
-collection = Collection("app", inspect, check, run, restart)
+@operation(
+    where="A Django project's directory or Git URL, or the name of an application to copy for staging.",
+    domain="Its public DNS names, separated by commas.",
+    name="Its name. Default: that of the project.",
+    ref="Branch, tag or commit of a Git URL.",
+    directory="Subdirectory that contains the project, if there are several.",
+)
+def add(
+    _context: Context,
+    where: str,
+    domain: str | None = None,
+    name: str | None = None,
+    ref: str | None = None,
+    directory: str | None = None,
+) -> None:
+    """Add another application to this environment's inventory."""
+    from bulkhead.projects.applications.add import operate
+
+    operate(where, domain=domain, name=name, ref=ref, directory=directory)
+
+
+@operation(name="An additional application.")
+def remove(_context: Context, name: str, yes: bool = False, dry_run: bool = False) -> None:
+    """Stop an application, and keep its data."""
+    from bulkhead.operations.commands.converge.run import converge
+    from bulkhead.projects.applications.removal import remove as operate
+
+    with session(f"app.remove {name}", yes, dry_run) as (started, _):
+        operate(started, name, lambda: converge(None))
+
+
+@operation(name="A removed application.")
+def delete(_context: Context, name: str, yes: bool = False, dry_run: bool = False) -> None:
+    """Delete the data of a removed application."""
+    from bulkhead.projects.applications.removal import delete as operate
+
+    with session(f"app.delete {name}", yes, dry_run) as started:
+        operate(*started, name)
+
+
+collection = Collection("app", inspect, check, run, restart, add, remove, delete)

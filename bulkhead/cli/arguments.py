@@ -33,7 +33,8 @@ def normalized(arguments: Sequence[str]) -> list[str]:
     """The arguments as: the program's options, the command, its operands, its options."""
     before, rest = [], list(arguments)
     while rest and rest[0].startswith("-") and rest[0] != "--":
-        before += _pop_option(rest, [])
+        option = _pop_option(rest, ["--app"])
+        before += ["=".join(option)] if option[0] == "--app" else option
     if rest[:1] == ["help"]:
         return normalized([*before, *rest[1:], "--help"])
     if not rest:

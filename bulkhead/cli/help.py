@@ -16,7 +16,7 @@ UNUSABLE_FLAGS = ("h", "-")
 # The placeholder of an option's value or of an operand, where that is not its own name.
 PLACEHOLDERS = {
     "allow": "ADDRESSES",
-    "app": "SOURCE",
+    "app": "NAME",
     "app-directory": "DIRECTORY",
     "bake": "SECONDS",
     "batches": "SIZES",
@@ -50,6 +50,7 @@ PLACEHOLDERS = {
 }
 COMMAND_PLACEHOLDERS = {
     ("deploy", "source"): "DIRECTORY",
+    ("new", "app"): "SOURCE",
     ("converge", "limit"): "PATTERN",
     ("db.restore", "into"): "HOST",
     ("drill", "what"): "FAULT",
@@ -59,6 +60,9 @@ COMMAND_PLACEHOLDERS = {
 
 # The arguments of each command's example.
 EXAMPLES = {
+    "app.add": "../blog --domain blog.example.org",
+    "app.remove": "blog",
+    "app.delete": "blog",
     "alerts.test": "",
     "app.check": "",
     "app.inspect": "../shop",

@@ -36,7 +36,11 @@ NEEDS = {
 EXCLUDES: dict[str, dict[str, tuple[str, ...]]] = {
     "deploy": dict.fromkeys(("ref", "source"), ("release", "resume")),
     "dashboard": {"grafana": ("port",)},
-    "db.restore": {"into": ("resume", "back", "no-backup"), "remove": ("to",)},
+    "db.restore": {
+        "into": ("resume", "back", "no-backup"),
+        "remove": ("to",),
+        "app": ("all-apps", "resume", "back", "no-backup"),
+    },
     "recover": {"database-only": ("revision",)},
 }
 

@@ -36,7 +36,7 @@ def with_one_operand(arguments: Sequence[str]) -> list[str]:
         return [*arguments]
     index = arguments.index(RUN) + 1
     while index < len(arguments) and arguments[index].startswith("-"):
-        index += 2 if arguments[index] in ("--host", "--environment") else 1
+        index += 2 if arguments[index] in ("--app", "--host", "--environment") else 1
     command = arguments[index:]
     return [*arguments[:index], *([shlex.join(command)] if len(command) > 1 else command)]
 

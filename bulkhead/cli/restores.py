@@ -15,6 +15,7 @@ from bulkhead.terminal.screen import operation
     resume="Resume an interrupted restore.",
     back="Roll back an unfinished restore.",
     no_backup="Skip the backup of the current data, even if its WAL cannot be archived.",
+    all_apps="Rewind the whole cluster, if it has several applications.",
 )
 def restore(
     _context: Context,
@@ -26,10 +27,11 @@ def restore(
     no_backup: bool = False,
     yes: bool = False,
     dry_run: bool = False,
+    all_apps: bool = False,
 ) -> None:
     """Restore the database to a point in time."""
     from bulkhead.cluster.history import RESTORE
-    from bulkhead.operations.commands.restore import copy, run
+    from bulkhead.operations.commands.restore import application, copy, run
     from bulkhead.operations.skeleton.operation import Operation
 
     with connected() as (inventory, connections):
@@ -38,6 +40,9 @@ def restore(
             copy.operate(copying, connections, into, to=to, remove=remove)
             return
         name = f"{RESTORE} --to '{to}'" if to else RESTORE
+        if application.is_meant(inventory, to, all_apps=all_apps):
+            application.operate(Operation(inventory, name, yes, dry_run), connections, str(to))
+            return
         restoring = Operation(inventory, name, yes, dry_run, kind=RESTORE)
         run.operate(restoring, connections, run.RestoreRequest(to, resume, back, no_backup))
 

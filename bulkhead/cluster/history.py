@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -58,7 +58,7 @@ def operation(entries: Sequence[Entry], *, running: bool) -> Operation:
         name=str(first["operation"]),
         by=str(first["by"]),
         began=str(first["at"]),
-        what=about(first),
+        what=f"{first.get('application', '')} {about(first)}".strip(),
         result=result,
         last=" ".join([str(steps[-1]["event"]), about(steps[-1])]).strip() if steps else "",
         said=_reason(entries, ended) if ended else "",
@@ -118,6 +118,10 @@ def about(entry: Entry) -> str:
 
 def again(entries: Sequence[Entry]) -> str:
     """The command that finishes an interrupted operation."""
+    return screen.with_application(_again(entries), str(entries[0].get("application", "")))
+
+
+def _again(entries: Sequence[Entry]) -> str:
     first = entries[0]
     before = first.get("before")
     if before and not any(before.values()):
@@ -173,6 +177,15 @@ class Left:
     waits: bool = False  # an operator must continue it or roll it back
     again: str = ""  # the command that finishes it
     finished: bool = False  # the application's command after the deploy has run
+
+
+def of_application(operations: Iterable[Sequence[Entry]], suffix: str) -> list[list[Entry]]:
+    """The operations, without the deploys and rollbacks of other applications."""
+    return [
+        list(entries)
+        for entries in operations
+        if entries[0]["operation"] not in ROLLOUTS or entries[0].get("suffix", "") == suffix
+    ]
 
 
 def left_by(operations: Sequence[Sequence[Entry]]) -> Left | None:
@@ -287,7 +300,7 @@ def past_operations(inventory: Inventory, connections: Connections) -> list[list
     """Returns the ledger's entries by operation, oldest first. They come from etcd, or from the controller's
     file if the environment has no databases."""
     if inventory.hosts("databases"):
-        return [list(entries) for entries in ledger.read(Etcd(inventory, connections)).values()]
+        return of_application(ledger.read(Etcd(inventory, connections)).values(), inventory.suffix)
     operations: list[list[Entry]] = []
     for entry in ledger.written_in(store_of(inventory)):
         if entry["environment"] != inventory.environment_name:

@@ -78,6 +78,8 @@ def write(inventory: Inventory, operation: str, event: str, **fields: Any) -> No
         "at": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
         "by": who(),
         "event": event,
+        **({"application": inventory.application_name} if inventory.whole and inventory.has_several else {}),
+        **({"suffix": inventory.suffix} if inventory.suffix else {}),
         **fields,
     }
     file = store_of(inventory) / FILE

@@ -38,6 +38,10 @@ class Program(str):
     def __new__(cls, name: str) -> Program:
         return super().__new__(cls, posixpath.join(DIRECTORY, name))
 
+    def of(self, suffix: str) -> Program:
+        """The launcher that works for the application with this suffix."""
+        return Program(self + suffix)
+
     def command(self, *arguments: object) -> str:
         return shlex.join([self, *map(str, arguments)])
 

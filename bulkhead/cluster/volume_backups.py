@@ -92,12 +92,13 @@ def lost_files_hint(volume: str) -> str:
 
 def hosts(inventory: Inventory) -> dict[str, str]:
     """The host that backs up each volume."""
+    inventory = inventory.cluster
     volumes: Iterable[Any] = inventory.variables.get("volumes") or ()
     clients = inventory.hosts("workers") or inventory.hosts("app_servers")
     described = [
         volume for volume in volumes if isinstance(volume, Mapping) and {"id", "state"} <= volume.keys()
     ]
-    if id := stored_volume(inventory):
+    for id in filter(None, map(stored_volume, inventory.per_application)):
         described.append(
             uploads.mirror_volume(id, [host.name for host in inventory.hosts(uploads.GROUP)], {})
         )
@@ -108,4 +109,6 @@ def stored_volume(inventory: Inventory) -> str:
     """The id under which the object store is backed up. Empty unless it has the application's uploads."""
     variables, names = inventory.variables, [host.name for host in inventory.hosts(uploads.GROUP)]
     media = inventory.application.get("media")
-    return uploads.stored_volume(media, variables.get("volumes"), variables.get("uploads_s3"), names)
+    return uploads.stored_volume(
+        media, variables.get("volumes"), variables.get("uploads_s3"), names, inventory.suffix
+    )

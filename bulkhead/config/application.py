@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field, ValidationError, model_validator
 from pydantic_core import PydanticCustomError
 
+from bulkhead.config.applications import suffix_of
 from bulkhead.config.checks import Checks
 from bulkhead.config.defaults import completed
 from bulkhead.config.files import FilesDirectory, Media, Static
@@ -36,7 +37,7 @@ from bulkhead.config.pools import Header, HttpPool, Pool, Route, Ssh, TcpPool, o
 from bulkhead.config.problem import Origin, Problem, origin_unknown
 from bulkhead.config.processes import Process, Timer
 from bulkhead.config.queues import Queue, Schedule
-from bulkhead.config.schema import Model, Name, plain, problems_of
+from bulkhead.config.schema import Model, Name, NonNegative, plain, problems_of
 from bulkhead.config.sizes import Nodes, unknown
 
 __all__ = [
@@ -89,6 +90,7 @@ class Application(Model):
     name: Name = Field(
         description="Name of the system user, database, database role and directories; prefix of units."
     )
+    slot: NonNegative = Field(0, description="Set by Bulkhead, from the entry in `applications`.")
     source: Source = Field(
         description="Directory of the source, absolute or relative to the project's root, or a Git URL.",
         examples=["../shop"],
@@ -214,6 +216,10 @@ class Application(Model):
             hint = "Add the entry point, for example: wsgi: mysite.wsgi:application."
             raise PydanticCustomError("form", "must have wsgi or asgi", {"hint": hint})
         return self
+
+    @property
+    def suffix(self) -> str:
+        return suffix_of({"name": self.name, "slot": self.slot})
 
     @property
     def links(self) -> dict[str, str]:

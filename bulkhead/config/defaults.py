@@ -1,11 +1,12 @@
 """Fills in what the description of an application leaves out, where a default depends on other values."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
-from bulkhead.config.sizes import Nodes, sized, unknown
+from bulkhead.config.sizes import HostCapacity, Nodes, shared, sized, unknown
 
 FIRST_PORT = 8001
+SLOT_PORTS, PORTS_PER_SLOT = 8501, 20  # for additional applications, above those of the tiers
 # Timeouts, each of which must be longer than the previous one.
 POOL_TIMES = {"timeout_seconds": 30, "server_timeout_seconds": 35, "drain_deadline_seconds": 60}
 QUEUE_TIMES = {"soft_time_limit_seconds": 600, "time_limit_seconds": 630, "drain_deadline_seconds": 660}
@@ -17,16 +18,28 @@ def completed(application: Any, nodes: Nodes = unknown) -> Any:
 
     Invalid parts stay as they are, for the schema to report.
     """
-    if not isinstance(application, Mapping):
-        return application
+    return sized(_unsized(application), nodes) if isinstance(application, Mapping) else application
+
+
+def beside(nodes: Nodes, application: Any, applications: Iterable[Any]) -> frozenset[HostCapacity]:
+    """The hosts of an application, with the claims of the other `applications` to their memory."""
+    own = application.get("slot", 0) if isinstance(application, Mapping) else 0
+    others = [
+        _unsized(other)
+        for other in applications
+        if isinstance(other, Mapping) and other.get("slot", 0) != own
+    ]
+    return frozenset(shared(node, others) for node in nodes())
+
+
+def _unsized(application: Mapping[str, Any]) -> dict[str, Any]:
     pools = application.get("pools", {"web": {}})
     queues = application.get("queues")
-    result = {
+    return {
         **application,
         "pools": _pools(application, pools) if isinstance(pools, Mapping) else pools,
         **({"queues": _queues(queues)} if isinstance(queues, Mapping) else {}),
     }
-    return sized(result, nodes)
 
 
 def _pools(application: Mapping[str, Any], pools: Mapping[str, Any]) -> dict[str, Any]:
@@ -34,7 +47,9 @@ def _pools(application: Mapping[str, Any], pools: Mapping[str, Any]) -> dict[str
     # `web:` without fields is a pool with all defaults.
     declared = {name: {} if pool is None else pool for name, pool in pools.items()}
     taken = {pool.get("port") for pool in declared.values() if isinstance(pool, Mapping)}
-    ports = (port for port in range(FIRST_PORT, 65536) if port not in taken)
+    slot = application.get("slot")
+    first = SLOT_PORTS + PORTS_PER_SLOT * slot if slot and isinstance(slot, int) else FIRST_PORT
+    ports = (port for port in range(first, 65536) if port not in taken)
     result = {}
     for name, pool in declared.items():
         if isinstance(pool, Mapping):

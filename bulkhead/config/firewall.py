@@ -152,6 +152,7 @@ class Layout:
 
 # The variables of a host that rules() reads, besides the fields of Settings.
 VARIABLES = (
+    "application_slots",
     "cloud",
     "haproxy_public_addresses",
     "postgres_import_peers",
@@ -186,9 +187,9 @@ def rules(
     for port in dict.fromkeys(
         (*(port for tier in tiers for port in tier.all_ports), NODE_METRICS.scraped_port)
     ):
-        accepted.append(
-            Rule(port.purpose, port.protocol, _numbers(port, overrides), layout.resolve(port.sources))
-        )
+        slots = variables.get("application_slots", ()) if port.per_application else ()
+        numbers = (*_numbers(port, overrides), *_texts(port.first + slot for slot in slots))
+        accepted.append(Rule(port.purpose, port.protocol, numbers, layout.resolve(port.sources)))
     if TIERS["databases"] in tiers:
         peers = tuple(variables.get("postgres_import_peers", ()))
         accepted.append(Rule("postgres_import_peers", "tcp", _texts([POSTGRES_PORT]), peers))

@@ -11,14 +11,17 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
+from functools import cached_property, partial
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from bulkhead.config import applications
 from bulkhead.config.ansible_values import first_template, in_clear, is_secret, resolved
-from bulkhead.config.defaults import completed
+from bulkhead.config.defaults import beside, completed
 from bulkhead.config.kept_inventory import kept
 from bulkhead.config.places import FILES, INSTALLED, ansible_environment, ansible_inventory, project
 from bulkhead.config.sizes import HostCapacity, nodes_of
@@ -44,6 +47,11 @@ class Host:
     address: str  # for SSH
     node_address: str  # for the other hosts
     variables: Variables = field(repr=False)  # contains secrets: never show it
+
+    @property
+    def suffix(self) -> str:
+        """That of the application for which the inventory was read (applications.suffix_of)."""
+        return str(self.variables.get("application_suffix", ""))
 
     def literal(self, variable: str, default: Any = None) -> Any:
         """The value of a variable; an error if it is a template."""
@@ -78,6 +86,78 @@ class Inventory:
     everyone: Mapping[str, Host] = field(repr=False)
     groups: Mapping[str, tuple[str, ...]]
     variables: Variables = field(repr=False)  # those of the first host; contains secrets: never show it
+
+    whole: Inventory | None = field(default=None, repr=False, compare=False)  # set by for_application()
+
+    @property
+    def cluster(self) -> Inventory:
+        """The inventory with no application selected. Its `application` is the first."""
+        return self.whole or self
+
+    @property
+    def application_name(self) -> str:
+        return str(self.application.get("name", ""))
+
+    @property
+    def suffix(self) -> str:
+        return applications.suffix_of(self.application)
+
+    @property
+    def application_names(self) -> list[str]:
+        """Those of the whole cluster."""
+        return [self.cluster.application_name, *applications.names(self.variables)]
+
+    @property
+    def has_several(self) -> bool:
+        return len(self.application_names) > 1
+
+    @cached_property
+    def per_application(self) -> list[Inventory]:
+        """One inventory for the selected application, or else for each."""
+        return [self] if self.whole else [self.for_application(name) for name in self.application_names]
+
+    def ambiguous(self, hint: str) -> SettingsError:
+        """The error for a command that would have to guess the application."""
+        names = ", ".join(self.application_names)
+        return SettingsError(f"{self.environment_name} has several applications: {names}.", hint=hint)
+
+    def for_application(self, name: str) -> Inventory:
+        """The inventory as if this were the cluster's only application."""
+        whole = self.cluster
+        if name == whole.application_name:
+            return replace(whole, whole=whole)
+        if name not in self.application_names:
+            state = (
+                "is removed" if name in applications.names(self.variables, removed=True) else "does not exist"
+            )
+            raise SettingsError(
+                f"The application {name!r} {state} ({self.sources}).",
+                hint=f"Applications: {', '.join(self.application_names)}.",
+            )
+        store = {"release_store": str(store_of(whole) / "applications" / name)}
+        everyone = {
+            host.name: replace(
+                host,
+                variables=resolved(
+                    {**host.variables, **applications.overlay(name, whole.variables), **store}
+                ),
+            )
+            for host in whole.everyone.values()
+        }
+        first = next(iter(everyone.values()))
+        described = _required(first, "application", dict)
+        unused = (
+            {} if applications.has_cache(described) else {self.variables.get("caches_group", "caches"): ()}
+        )
+        inventory = replace(
+            whole,
+            application=described,
+            everyone=everyone,
+            groups={**whole.groups, **unused},
+            variables=first.variables,
+            whole=whole,
+        )
+        return replace(inventory, application=completed(described, inventory.nodes))
 
     def hosts(self, group: str) -> list[Host]:
         """The hosts of a group, in inventory order. `group` is the default name, such as `databases`; the
@@ -151,9 +231,10 @@ class Inventory:
         memory = {host.name: host.literal("node_memory_megabytes") for host in running}
 
         def names(group: str) -> set[str]:
-            return {host.name for host in self.hosts(group)}
+            return {host.name for host in self.cluster.hosts(group)}
 
-        return nodes_of(memory, names("app_servers"), names("workers"), names)
+        nodes = partial(nodes_of, memory, names("app_servers"), names("workers"), names)
+        return beside(nodes, self.application, applications.descriptions(self.cluster.variables))
 
     def checked_volumes(self) -> tuple[Volume, ...]:
         """The volumes as models. Raises an error that lists all problems."""
@@ -188,10 +269,14 @@ def store_of(inventory: Inventory | Host) -> Path:
     return project() / str(inventory.variables.get("release_store", DEFAULT_STORE))
 
 
+# Chooses the application that the current command works on (cli/selection.py).
+SELECT: ContextVar[Callable[[Inventory], Inventory]] = ContextVar("select", default=lambda whole: whole)
+
+
 def load() -> Inventory:
     """Reads the inventory that ansible.cfg or ANSIBLE_INVENTORY names."""
     data = in_clear(kept(_run_ansible_inventory, FILES))
-    return from_data(data, sources=_shown_sources())
+    return SELECT.get()(from_data(data, sources=_shown_sources()))
 
 
 def load_environment(name: str) -> Inventory:

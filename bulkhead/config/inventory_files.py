@@ -35,8 +35,14 @@ def check(sources: Iterable[Path], *, groups: str) -> None:
 
 def variable(sources: Iterable[Path], name: str) -> Any:
     """A variable of group_vars/all, or None. Needs no hosts, and ignores encrypted files."""
-    files = [secrets_file.check(file) for source in sources for file in _files(source, "all")]
-    return next((variables[name] for variables in reversed(files) if name in variables), None)
+    file = defining(sources, name)
+    return secrets_file.check(file)[name] if file else None
+
+
+def defining(sources: Iterable[Path], name: str) -> Path | None:
+    """The last file that sets the variable for all hosts."""
+    files = [file for source in sources for file in _files(source, "all")]
+    return next((file for file in reversed(files) if name in secrets_file.check(file)), None)
 
 
 def own_files(sources: Iterable[Path]) -> list[Path]:

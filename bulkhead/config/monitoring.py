@@ -12,12 +12,15 @@ RECEIVERS, SECRETS = "monitor_receivers", "monitor_secrets"  # variables of role
 HEARTBEAT = "heartbeat"  # the kind of receiver
 
 
-def endpoints_of(groups: Iterable[str], application: Mapping[str, Any]) -> list[Endpoint]:
+def endpoints_of(
+    groups: Iterable[str], application: Mapping[str, Any], *others: Mapping[str, Any]
+) -> list[Endpoint]:
     """The endpoints of a host that is in these tiers."""
     endpoints = (endpoint for group in groups for endpoint in TIERS[group].metrics)
+    features = {field for own in (application, *others) for field in own if own[field]}
     return [
         NODE_METRICS,
-        *(endpoint for endpoint in endpoints if not endpoint.feature or application.get(endpoint.feature)),
+        *(endpoint for endpoint in endpoints if not endpoint.feature or endpoint.feature in features),
     ]
 
 
@@ -27,5 +30,7 @@ def targets_of(inventory: Inventory) -> set[tuple[str, str]]:
     return {
         (host, endpoint.job)
         for host in groups
-        for endpoint in endpoints_of(groups[host], inventory.application)
+        for endpoint in endpoints_of(
+            groups[host], *(own.application for own in inventory.cluster.per_application)
+        )
     }

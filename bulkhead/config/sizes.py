@@ -32,6 +32,8 @@ class HostCapacity(NamedTuple):
     megabytes: int
     pools: bool
     queues: bool
+    reserved_megabytes: int = 0  # by the limits of other applications
+    other_shares: int = 0  # their pools and queues without a limit
 
 
 # Called only if a size is missing: reading every host takes time.
@@ -99,6 +101,20 @@ def peak(application: Mapping[str, Any], node: HostCapacity, beat_megabytes: int
     return 2 * sum(twice(application, node, beat_megabytes).values()) + sum(once(application, node).values())
 
 
+def shared(node: HostCapacity, others: Collection[Mapping[str, Any]]) -> HostCapacity:
+    """The host, if it also runs these applications, whose missing sizes are not filled in yet."""
+    return node._replace(
+        reserved_megabytes=sum(peak(other, node) for other in others),
+        other_shares=sum(_shares(other, node) for other in others),
+    )
+
+
+def _shares(application: Mapping[str, Any], node: HostCapacity) -> int:
+    """The number of pools and queues on this host that set no memory limit."""
+    kinds = (kind for kind in ("pools", "queues") if getattr(node, kind))
+    return sum(len(_unsized(application, kind, ("memory_megabytes",))) for kind in kinds)
+
+
 def sized(application: Mapping[str, Any], nodes: Nodes = unknown) -> dict[str, Any]:
     """The description with sizes for every pool and queue. Pools have a kind; invalid parts stay as they
     are."""
@@ -107,15 +123,7 @@ def sized(application: Mapping[str, Any], nodes: Nodes = unknown) -> dict[str, A
     if not pools and not queues:
         return dict(application)
     known = nodes()
-    shares = {
-        node: _share(
-            application,
-            node,
-            _lacking(pools, "memory_megabytes") * node.pools
-            + _lacking(queues, "memory_megabytes") * node.queues,
-        )
-        for node in known
-    }
+    shares = {node: _share(application, node) for node in known}
     result = dict(application)
     for kind, entries, field, parent in (
         ("pools", pools, "workers", 0),
@@ -133,9 +141,10 @@ def sized(application: Mapping[str, Any], nodes: Nodes = unknown) -> dict[str, A
     return result
 
 
-def _share(application: Mapping[str, Any], node: HostCapacity, count: int) -> int:
+def _share(application: Mapping[str, Any], node: HostCapacity) -> int:
     """Memory for each of the pools and queues that set none, in steps of 32 MB."""
-    free = node.megabytes - SYSTEM_MEGABYTES - sum(once(application, node).values())
+    count = _shares(application, node) + node.other_shares
+    free = node.megabytes - node.reserved_megabytes - SYSTEM_MEGABYTES - sum(once(application, node).values())
     free = free // 2 - sum(twice(application, node).values())
     return max(LEAST_MEGABYTES, free // max(1, count) // 32 * 32)
 
@@ -149,10 +158,6 @@ def _unsized(
         for name, entry in (items.items() if isinstance(items, Mapping) else ())
         if isinstance(entry, Mapping) and entry.get("kind") != "tcp" and not set(fields) <= entry.keys()
     }
-
-
-def _lacking(items: Mapping[str, Mapping[str, Any]], field: str) -> int:
-    return sum(field not in item for item in items.values())
 
 
 def _items(application: Mapping[str, Any], kind: str) -> list[Mapping[str, Any]]:

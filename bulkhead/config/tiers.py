@@ -5,9 +5,11 @@ A host can be in several tiers. `bulkhead status` loads this module, so it must 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
+
+from bulkhead.config.applications import has_cache, suffix_of
 
 if TYPE_CHECKING:
     from bulkhead.config.inventory import Inventory
@@ -30,6 +32,7 @@ class Port:
     last: int = 0  # of a range
     protocol: Literal["tcp", "udp", "vrrp"] = "tcp"
     variable: str = ""  # overrides the numbers in the hosts' firewall (config/firewall.py)
+    per_application: bool = False  # an additional application has `first` plus its slot
 
 
 @dataclass(frozen=True)
@@ -96,6 +99,15 @@ VIP_UNITS = ("keepalived.service", "bulkhead-address-guard.service")  # only wit
 CATCH_UP_UNIT = "bulkhead-catch-up.service"  # only if several hosts run the application
 DNS_UNIT = "bulkhead-dns-failover.service"  # only with dns_failover_provider
 
+# Each application has its own instance of these.
+APPLICATION_UNITS = {
+    "request-buffer.service": "request-buffer-{}.service",
+    "request-queue.service": "request-queue-{}.service",
+    "valkey-server.service": "valkey-server@{}.service",
+    "valkey-watch.service": "valkey-watch-{}.service",
+    CATCH_UP_UNIT: "bulkhead-catch-up-{}.service",
+}
+
 # Values of Port.variable that stand for several ports.
 POOLS, POSTGRES_ROLES = "pools", "haproxy_postgres_roles"
 
@@ -108,7 +120,9 @@ _BACKUP_PORTS = (
     Port(8433, ("filers", "object_stores", *_CLIENTS), "volume backups", variable="volume_backups_port"),
 )
 ARCHIVE_PORT = Port(8434, _CLIENTS, "release archives, during a deploy")
-_CATCH_UP_PORT = Port(8435, _CLIENTS, "catch-up after a missed deploy", variable="release_catch_up_port")
+_CATCH_UP_PORT = Port(
+    8435, _CLIENTS, "catch-up after a missed deploy", variable="release_catch_up_port", per_application=True
+)
 _GUARD_PORT = Port(8406, ("load_balancers",), "VIP owners", protocol="udp", variable="keepalived_guard_port")
 
 # The order assigns the hosts' addresses in a cloud, so new tiers go last.
@@ -134,7 +148,7 @@ _RECORDS = (
             Port(5432, ("databases",), "PostgreSQL, to verify a restore"),
             Port(6432, _CLIENTS, "PgBouncer, primary and standbys", last=6433, variable=POSTGRES_ROLES),
             Port(5671, _CLIENTS, "RabbitMQ", variable="haproxy_rabbitmq_port"),
-            Port(6379, _CLIENTS, "Valkey", variable="haproxy_valkey_port"),
+            Port(6379, _CLIENTS, "Valkey", variable="haproxy_valkey_port", per_application=True),
             Port(3900, _CLIENTS, "uploads"),
         ),
         secrets=(
@@ -261,7 +275,9 @@ _RECORDS = (
         login="cache_login",
         login_target="the cache",
         reserved_users=("default",),
-        ports=(Port(6379, ("caches", "load_balancers"), "Valkey", variable="valkey_port"),),
+        ports=(
+            Port(6379, ("caches", "load_balancers"), "Valkey", variable="valkey_port", per_application=True),
+        ),
         secrets=(
             Secret("etcd_cache_password", "password", "the cache's user in etcd, prefix /cache/", "caches"),
             Secret("valkey_application_password", "password", "the application's user in Valkey", "caches"),
@@ -363,3 +379,15 @@ def tiers_of(inventory: Inventory, host_name: str) -> list[Tier]:
     return [
         tier for tier in CONVERGE_ORDER if any(host.name == host_name for host in inventory.hosts(tier.group))
     ]
+
+
+def unit_of(unit: str, suffix: str) -> str:
+    """An application's instance of a unit. A shared unit keeps its name."""
+    return APPLICATION_UNITS[unit].format(suffix[1:]) if suffix and unit in APPLICATION_UNITS else unit
+
+
+def application_units(units: Iterable[str], application: Mapping[str, Any]) -> list[str]:
+    """An application's own instances of these units."""
+    unused = () if has_cache(application) else TIERS["caches"].units
+    own = (unit for unit in units if unit in APPLICATION_UNITS and unit not in unused)
+    return [unit_of(unit, suffix_of(application)) for unit in own]

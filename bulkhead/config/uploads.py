@@ -18,10 +18,12 @@ SIGNED_URL = "/_bulkhead/uploads/"  # also in templates/haproxy/public.cfg.j2
 MIRROR = "/var/lib/bulkhead-uploads"
 
 
-def stored_volume(media: Any, volumes: Any, bucket: Any, hosts: Sequence[str]) -> str:
+def stored_volume(media: Any, volumes: Any, bucket: Any, hosts: Sequence[str], suffix: str = "") -> str:
     """The id of the volume that the object store replaces, or "". An existing volume or bucket wins."""
     if bucket or not hosts or not isinstance(media, Mapping):
         return ""
+    if suffix:  # an additional application has no volumes
+        return f"{suffix[1:]}_uploads" if media.get("volume") else ""
     described = [volume for volume in volumes or () if isinstance(volume, Mapping)]
     existing = {volume.get("id") for volume in described if volume.get("state") != "retired"}
     return "" if media.get("volume") in existing else str(media.get("volume") or "")
@@ -32,16 +34,17 @@ def needs_directory(media: Mapping[str, Any]) -> bool:
     return any(map(media.get, ("needs_directory", "path", "directory", "internal_url", "internal_path")))
 
 
-def access_key(password: str) -> dict[str, str]:
+def access_key(password: str, suffix: str = "") -> dict[str, str]:
     """Garage accepts only hexadecimal keys. A new password gives a new id, so both work during a rotation."""
     id, secret = (hashlib.sha256(f"{part} {password}".encode()).hexdigest() for part in ("id", "secret"))
-    return {"id": f"GK{id[:24]}", "secret": secret}
+    bucket = {"bucket": "uploads" + suffix.replace("_", "-")} if suffix else {}
+    return {"id": f"GK{id[:24]}", "secret": secret, **bucket}
 
 
 def application_settings(key: Mapping[str, str], address: str, ca_file: str, url: str) -> dict[str, str]:
     """The variables that bulkhead_storage.py reads. `url`: where the files are published, if they are."""
     options = {
-        "bucket_name": "uploads",
+        "bucket_name": key.get("bucket", "uploads"),
         "region_name": "garage",
         "endpoint_url": f"https://{address}:{PORT}",
         "addressing_style": "path",
@@ -53,7 +56,8 @@ def application_settings(key: Mapping[str, str], address: str, ca_file: str, url
         "file_overwrite": False,
         "max_memory_size": 5_000_000,  # by default, opening a file loads all of it into memory
     }
-    return {"UPLOADS_S3_OPTIONS": json.dumps(options), "UPLOADS_URL": url or SIGNED_URL}
+    signed_url = SIGNED_URL.replace("uploads", str(options["bucket_name"]))
+    return {"UPLOADS_S3_OPTIONS": json.dumps(options), "UPLOADS_URL": url or signed_url}
 
 
 def mirror_volume(id: str, hosts: Sequence[str], key: Mapping[str, str]) -> dict[str, Any]:
@@ -62,7 +66,7 @@ def mirror_volume(id: str, hosts: Sequence[str], key: Mapping[str, str]) -> dict
         "id": id,
         "state": "active",
         "filer": hosts[-1],
-        "export": MIRROR,
+        "export": MIRROR + key.get("bucket", "").removeprefix("uploads"),
         "local": True,
         "key": dict(key),
     }

@@ -164,7 +164,7 @@ _DATABASE_PANELS = (
         "s",
         {"{{host}}": _quantile(0.99, _rate("etcd_disk_wal_fsync_duration_seconds_bucket", "host, le"))},
     ),
-    _chart("Cache memory", "bytes", {"{{host}}": "max by (host) (bulkhead_cache_memory_bytes)"}, "caches"),
+    _chart("Cache memory", "bytes", {"{{host}}": "sum by (host) (bulkhead_cache_memory_bytes)"}, "caches"),
 )
 
 _TASKS = 'bulkhead_tasks_total{queue=~"$queue"}'
@@ -261,9 +261,11 @@ def pages_of(inventory: Inventory) -> list[Page]:
         "": True,
         "standbys": len(inventory.hosts("databases")) > 1,
         "caches": inventory.hosts("caches"),
-        "pooling": inventory.application.get("pooling"),
-        "brokers": inventory.application.get("queues") and inventory.hosts("brokers"),
-        "workers": inventory.application.get("queues") and inventory.hosts("workers"),
+        "pooling": any(own.application.get("pooling") for own in inventory.per_application),
+        "brokers": any(own.application.get("queues") for own in inventory.per_application)
+        and inventory.hosts("brokers"),
+        "workers": any(own.application.get("queues") for own in inventory.per_application)
+        and inventory.hosts("workers"),
     }
     pages = [
         replace(page, panels=tuple(panel for panel in page.panels if has[panel.needs])) for page in PAGES

@@ -5,6 +5,8 @@ from __future__ import annotations
 import bisect
 from collections.abc import Iterator, Sequence
 
+from bulkhead.node.instance import SUFFIX
+
 _ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 
 
@@ -13,6 +15,9 @@ def header(name: str, kind: str, description: str) -> str:
 
 
 def sample(name: str, value: float, /, **labels: str) -> str:
+    if application := SUFFIX[1:]:
+        labels |= {label: f"{application}.{labels[label]}" for label in ("pool", "queue") if label in labels}
+        labels["application"] = application
     pairs = ",".join(f'{label}="{text.translate(_ESCAPES)}"' for label, text in labels.items())
     return f"{name}{{{pairs}}} {value}\n" if pairs else f"{name} {value}\n"
 

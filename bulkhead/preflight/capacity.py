@@ -1,9 +1,11 @@
 """Compares the application's limits with the hosts' capacity: database connections and memory."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from bulkhead.config.application import Application
+from bulkhead.config.applications import has_cache
 from bulkhead.config.balancing import haproxy_internal_connections
 from bulkhead.config.environment import PERCENT, Environment
 from bulkhead.config.memory import APPLICATION, SYSTEM_MEGABYTES, consumers
@@ -14,7 +16,7 @@ from bulkhead.config.shape import (
     pooled_connections,
     queue_child_megabytes,
 )
-from bulkhead.config.sizes import QUEUE_PARENT_MEGABYTES, HostCapacity, once, twice
+from bulkhead.config.sizes import QUEUE_PARENT_MEGABYTES, HostCapacity, once, peak, twice
 from bulkhead.preflight.cluster import Cluster
 
 # With these variables an operator can give a tier more than its share.
@@ -26,15 +28,10 @@ OWN_LIMITS = {
 
 
 def check(cluster: Cluster) -> list[Problem]:
-    application = cluster.application
-    if application is None:
+    if cluster.application is None:
         return []
-    return [
-        *_connections(cluster, application),
-        *_clients(cluster, application),
-        *_memory(cluster, application),
-        *_children(cluster, application),
-    ]
+    shared = [] if cluster.whole else [*_connections(cluster), *_clients(cluster), *_memory(cluster)]
+    return [*shared, *_children(cluster, cluster.application)]
 
 
 def _needed(cluster: Cluster, application: Application) -> dict[str, int] | None:
@@ -47,28 +44,34 @@ def _needed(cluster: Cluster, application: Application) -> dict[str, int] | None
     )
 
 
-def _connections(cluster: Cluster, application: Application) -> Iterator[Problem]:
+def _budget(cluster: Cluster, application: Application, pgbouncer: object) -> tuple[int, str, str]:
+    """An application's connections to PostgreSQL, their causes, and the settings that lower them."""
+    if application.pooling and isinstance(pgbouncer, int):
+        budget = pooled_connections(application, len(cluster.group("workers")), pgbouncer)
+        causes = f"{pgbouncer} for PgBouncer, {budget['direct']} for commands that connect directly"
+        return budget["total"], causes, "pgbouncer_connections"
     demand = _needed(cluster, application)
+    if demand is None or application.pooling:
+        return 0, "", ""
+    causes = (
+        f"{demand['pools']} for the pools, {demand['switch']} for hosts that switch releases, "
+        f"{demand['queues']} for workers, {demand['failover']} left open by a failed load balancer"
+    )
+    return demand["total"], causes, "workers, threads or concurrency in the application"
+
+
+def _connections(cluster: Cluster) -> Iterator[Problem]:
     for host in cluster.hosts_with("postgres"):
         limit = cluster.setting(host, "postgres", "postgres_max_connections")
         reserved = cluster.setting(host, "postgres", "postgres_reserved_connections")
         pgbouncer = cluster.setting(host, "pgbouncer", "pgbouncer_connections")
-        if not isinstance(limit, int) or not isinstance(reserved, int):
+        first, *additional = cluster.applications
+        total, causes, settings = _budget(cluster, first, pgbouncer)
+        if not total or not isinstance(limit, int) or not isinstance(reserved, int):
             continue
-        if application.pooling and isinstance(pgbouncer, int):
-            budget = pooled_connections(application, len(cluster.group("workers")), pgbouncer)
-            causes = f"{pgbouncer} for PgBouncer, {budget['direct']} for commands that connect directly"
-            settings = "pgbouncer_connections"
-        elif demand is not None and not application.pooling:
-            budget = demand
-            causes = (
-                f"{demand['pools']} for the pools, {demand['switch']} for hosts that switch releases, "
-                f"{demand['queues']} for workers, {demand['failover']} left open by a failed load balancer"
-            )
-            settings = "workers, threads or concurrency in the application"
-        else:
-            continue
-        total = budget["total"]
+        for application in additional:
+            connections = _budget(cluster, application, pgbouncer)[0]
+            total, causes = total + connections, f"{causes}, {connections} for {application.name}"
         if total + reserved > limit:
             yield Problem(
                 cluster.where("postgres_max_connections", limit),
@@ -78,12 +81,10 @@ def _connections(cluster: Cluster, application: Application) -> Iterator[Problem
             )
 
 
-def _clients(cluster: Cluster, application: Application) -> Iterator[Problem]:
+def _clients(cluster: Cluster) -> Iterator[Problem]:
     """With PgBouncer, the load balancers limit the number of clients."""
-    needed = _needed(cluster, application)
-    if needed is None or not application.pooling:
-        return
-    clients = needed["total"] - needed["failover"]
+    demands = (_needed(cluster, application) for application in cluster.applications if application.pooling)
+    clients = sum(needed["total"] - needed["failover"] for needed in demands if needed)
     for host in cluster.hosts_with("haproxy"):
         memory = cluster.setting(host, "haproxy", "haproxy_memory_megabytes")
         if isinstance(memory, int) and clients > haproxy_internal_connections(memory):
@@ -96,16 +97,20 @@ def _clients(cluster: Cluster, application: Application) -> Iterator[Problem]:
             )
 
 
-def _memory(cluster: Cluster, application: Application) -> Iterator[Problem]:
-    described = application.model_dump()
+def _memory(cluster: Cluster) -> Iterator[Problem]:
+    described, *additional = (application.model_dump() for application in cluster.applications)
     for host, variables in cluster.hosts.items():
         memory = variables.get("node_memory_megabytes")
         if not isinstance(memory, int):
             continue
         node = HostCapacity(memory, host in cluster.group("app_servers"), host in cluster.group("workers"))
         beat = cluster.setting(host, "celery", "celery_beat_memory_megabytes")
-        double = twice(described, node, beat if isinstance(beat, int) else 0)
+        beat = beat if isinstance(beat, int) else 0
+        double = twice(described, node, beat)
         single = once(described, node)
+        for own in additional:
+            if megabytes := peak(own, node, beat) + _cache_megabytes(cluster, host, own):
+                single[f"the application {own['name']}"] = megabytes
         others = _minimums(cluster, host)
         total = 2 * sum(double.values()) + sum(single.values()) + sum(others.values()) + SYSTEM_MEGABYTES
         if not (double or single or others) or total <= memory:
@@ -123,6 +128,16 @@ def _memory(cluster: Cluster, application: Application) -> Iterator[Problem]:
             str(memory),
             f"{', '.join(fixes).capitalize()}, or add memory to the host.",
         )
+
+
+def _cache_megabytes(cluster: Cluster, host: str, described: Mapping[str, Any]) -> int:
+    """For an additional application's Valkey. A full sync can need twice the data."""
+    limit = cluster.additional[described["name"]].variable("valkey_data_megabytes")
+    return (
+        2 * limit
+        if host in cluster.group("caches") and has_cache(described) and isinstance(limit, int)
+        else 0
+    )
 
 
 def _minimums(cluster: Cluster, host: str) -> dict[str, int]:

@@ -1,5 +1,6 @@
 """Runs all preflight rules and returns each problem once."""
 
+from dataclasses import replace
 from importlib import import_module
 from importlib.util import find_spec
 
@@ -8,15 +9,19 @@ from bulkhead.config.tiers import CONVERGE_ORDER
 from bulkhead.preflight import (
     acme,
     addresses,
+    applications,
     arguments,
     background,
+    caches,
     capacity,
     certificates,
     dns_failover,
     extensions,
     firewall,
     groups,
+    load_balancers,
     names,
+    object_stores,
     pools,
     secrets,
     settings,
@@ -45,6 +50,14 @@ RULES = (
     acme.check,
     dns_failover.check,
     arguments.check,
+    applications.check,
+)
+PER_APPLICATION = tuple(
+    module.check
+    for module in (
+        *(variables, names, groups, pools, background, volumes, capacity, extensions),
+        *(caches, load_balancers, object_stores, secrets, settings),
+    )
 )
 
 
@@ -52,4 +65,9 @@ def check(cluster: Cluster) -> list[Problem]:
     problems: dict[Problem, None] = {}
     for rule in RULES:
         problems.update(dict.fromkeys(rule(cluster)))
+    for name, own in cluster.additional.items():
+        found = [problem for rule in PER_APPLICATION for problem in rule(own) if problem not in problems]
+        problems.update(
+            dict.fromkeys(replace(problem, where=f"{name}: {problem.where}") for problem in found)
+        )
     return list(problems)

@@ -2,10 +2,11 @@
 
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 from bulkhead.config.application import Application, parse
+from bulkhead.config.defaults import beside
 from bulkhead.config.environment import Volume
 from bulkhead.config.problem import Origin, Problem, origin_unknown, place
 from bulkhead.config.schema import plain, problems_with
@@ -26,6 +27,15 @@ class Cluster:
     # Host and name of variables that Ansible could not evaluate. They are reported once, elsewhere.
     broken: Set[tuple[str, str]] = frozenset()
 
+    # The same hosts with the variables of each additional application, and in those, the first one's.
+    additional: dict[str, "Cluster"] = field(default_factory=dict, repr=False, compare=False)
+    whole: "Cluster | None" = field(default=None, repr=False, compare=False)
+
+    @property
+    def applications(self) -> list[Application]:
+        """Those whose descriptions are valid."""
+        return [own.application for own in (self, *self.additional.values()) if own.application]
+
     @cached_property
     def parsed(self) -> tuple[Application | None, list[Problem]]:
         described = self.variable("application")
@@ -36,7 +46,10 @@ class Cluster:
         memory = {
             host: plain(variables.get("node_memory_megabytes")) for host, variables in self.hosts.items()
         }
-        return nodes_of(memory, self.group("app_servers"), self.group("workers"), self.group)
+        nodes = partial(nodes_of, memory, self.group("app_servers"), self.group("workers"), self.group)
+        whole = self.whole or self
+        descriptions = [plain(own.variable("application")) for own in (whole, *whole.additional.values())]
+        return beside(nodes, self.variable("application"), descriptions)
 
     @property
     def application(self) -> Application | None:

@@ -18,6 +18,8 @@ from bulkhead.preflight.plays import USE_ROLE, Play, read_yaml
 
 # A play with this variable may run on some of its hosts only. Others run on all hosts, or on none.
 INDEPENDENT = "independent_hosts"
+# A play that includes this has the inputs of every application.
+APPLICATION_TASKS = "tasks/application.yml"
 # Inputs of every play, with the values of all hosts.
 OF_ALL_HOSTS = (
     "node_address",

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 
+from bulkhead.config.applications import PASSWORD, vault_name
 from bulkhead.config.problem import Problem
 from bulkhead.config.secrets import APPLICATION_SECRETS, SECRETS
 from bulkhead.preflight.cluster import Cluster
@@ -52,9 +53,16 @@ def _missing(cluster: Cluster) -> list[Problem]:
     ]
     missing = [name for name in needed if not cluster.variable(name) and not cluster.is_broken(name)]
     application = cluster.application
+    suffix = cluster.variable("application_suffix", "")
+    if suffix:  # its passwords derive from one
+        missing = [vault_name(PASSWORD, suffix)] if "postgres_application_password" in missing else []
     values = cluster.variable(APPLICATION_SECRETS, {})
     if application is not None and isinstance(values, dict) and not cluster.is_broken(APPLICATION_SECRETS):
-        missing += [f"{APPLICATION_SECRETS}.{name}" for name in application.secrets if not values.get(name)]
+        missing += [
+            f"{vault_name(APPLICATION_SECRETS, suffix)}.{name}"
+            for name in application.secrets
+            if not values.get(name)
+        ]
     if not missing:
         return []
     names = ", ".join(missing)

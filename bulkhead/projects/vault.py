@@ -13,6 +13,7 @@ from pathlib import Path
 
 from bulkhead.config import inventory, site
 from bulkhead.config.ansible_values import Verbatim, first_template
+from bulkhead.config.applications import vault_name
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets import APPLICATION_SECRETS
 from bulkhead.config.secrets_file import SecretsFile
@@ -36,9 +37,8 @@ def set_secret(name: str) -> None:
             "A value on the command line stays in your shell's history.",
             hint=f"Run: bulkhead secrets.set {name}",
         )
-    if name != site.LOGIN_VARIABLE and name not in (
-        names := inventory.load().application.get("secrets") or ()
-    ):
+    own = inventory.load()
+    if name != site.LOGIN_VARIABLE and name not in (names := own.application.get("secrets") or ()):
         raise SettingsError(
             f"{name} is not in application.secrets ({listed(names)}).",
             hint="Add it there first. For the cluster's own secrets, run: bulkhead secrets.edit",
@@ -57,9 +57,11 @@ def set_secret(name: str) -> None:
         raise SettingsError(
             f"The value of {name} is empty or not valid.", hint="Use UTF-8 text up to 128 KiB."
         )
-    change: dict[str, object] = {name: Verbatim(value) if first_template(value) else value}
-    if name != site.LOGIN_VARIABLE:
-        change = {APPLICATION_SECRETS: (file.values.get(APPLICATION_SECRETS) or {}) | change}
+    value = Verbatim(value) if first_template(value) else value
+    parent = vault_name(APPLICATION_SECRETS, own.suffix)
+    change: dict[str, object] = {parent: (file.values.get(parent) or {}) | {name: value}}
+    if name == site.LOGIN_VARIABLE:
+        change = {vault_name(name, own.suffix): value}
     file.completed(file.values | change, vault=False).save()
     command = "converge" if name == site.LOGIN_VARIABLE else "deploy"
     print(screen.typed_again(f"Set {name} in {file.path}. To apply it, run: bulkhead {command}"))

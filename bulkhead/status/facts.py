@@ -9,7 +9,9 @@ import json
 import shlex
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from typing import Any
 
 from bulkhead.cluster import (
@@ -19,7 +21,7 @@ from bulkhead.cluster import (
 from bulkhead.cluster.connections import Connections
 from bulkhead.config import fence
 from bulkhead.config.inventory import Host, Inventory, VirtualAddress
-from bulkhead.config.tiers import TIERS, tiers_of
+from bulkhead.config.tiers import TIERS, tiers_of, unit_of
 from bulkhead.errors import CommandError, Error, LateError, SettingsError, TimedOutError, UnreachableError
 from bulkhead.node import probes
 from bulkhead.status import outside
@@ -43,7 +45,57 @@ AHEAD_SECONDS = 0.3
 EVERYWHERE = ("units", "disks", "certificates", "version", "fence")
 
 
+# An additional application has these of its own, besides its logins.
+OF_APPLICATION = {
+    *("units", "release", "busy", "cache", "maintenance_mode", "operations"),
+    *TIERS["brokers"].facts,
+    *(tier.login for tier in TIERS.values()),
+}
+_APPLICATION_FIELDS = (
+    "release",
+    "busy",
+    "cache",
+    "maintenance_mode",
+    "operations",
+    "broker",
+    "critical",
+    "metrics",
+    "refused",
+)
+
+
 def gather(inventory: Inventory, connections: Connections) -> Facts:
+    """The facts of the selected application, or else of all."""
+    additional = inventory.per_application[1:]
+    with ThreadPoolExecutor(len(additional) + 1) as pool:
+        pending = {
+            own.application_name: pool.submit(_gather, own, connections, OF_APPLICATION) for own in additional
+        }
+        facts = _gather(inventory, connections)
+    return replace(facts, additional={name: _merged(facts, own.result()) for name, own in pending.items()})
+
+
+def _merged(shared: Facts, own: Facts) -> Facts:
+    nodes = {}
+    for name, node in shared.nodes.items():
+        part = own.nodes[name]
+        nodes[name] = (
+            node
+            if node.unreachable
+            else part
+            if part.unreachable
+            else replace(
+                node,
+                services={**node.services, **part.services},
+                unknown={**node.unknown, **part.unknown},
+                late={**node.late, **part.late},
+                **{field: getattr(part, field) for field in _APPLICATION_FIELDS},
+            )
+        )
+    return replace(shared, nodes=nodes, answers=own.answers)
+
+
+def _gather(inventory: Inventory, connections: Connections, only: Collection[str] = ()) -> Facts:
     started = time.monotonic()
     responses: dict[str, Answer] = {}
     requests = [
@@ -54,7 +106,9 @@ def gather(inventory: Inventory, connections: Connections) -> Facts:
         thread.start()
     _join(requests, until=started + AHEAD_SECONDS)
     query = cloud_targets.Query(inventory)
-    nodes = probe_hosts(inventory, connections, list(inventory.everyone.values()), extra_parts=("updates",))
+    nodes = probe_hosts(
+        inventory, connections, list(inventory.everyone.values()), extra_parts=("updates",), only=only
+    )
     _join(requests, until=started + HOSTS_TIMEOUT_SECONDS)
     timeout = Answer(None, round((time.monotonic() - started) * 1000), "timed out")
     targets = query.result(started + HOSTS_TIMEOUT_SECONDS - time.monotonic())
@@ -82,12 +136,13 @@ def probe_hosts(
     *,
     patient: bool = False,
     extra_parts: Sequence[str] = (),
+    only: Collection[str] = (),
 ) -> dict[str, HostFacts]:
     """Facts of these hosts, by name. Operations set `patient` for longer timeouts: they act on the result,
     and must not mistake a busy host for a dead one."""
     outcomes = connections.map_hosts(
         hosts,
-        lambda host: _probe(inventory, connections, host, patient, extra_parts),
+        lambda host: _probe(inventory, connections, host, patient, extra_parts, only),
         timeout_seconds=PATIENCE_SECONDS if patient else HOSTS_TIMEOUT_SECONDS,
         patience_seconds=PATIENCE_SECONDS,
     )
@@ -119,6 +174,7 @@ def _request_for(inventory: Inventory, host: Host) -> Request:
     request.services += [unit for record in records for unit in record.units]
     for tier in CATALOG:
         tier.request(request)
+    request.services = [unit_of(unit, inventory.suffix) for unit in request.services]
     request.parts, request.services = [*dict.fromkeys(request.parts)], [*dict.fromkeys(request.services)]
     return request
 
@@ -135,7 +191,12 @@ def parts_of(inventory: Inventory, host: Host) -> tuple[list[str], list[str]]:
 
 
 def _probe(
-    inventory: Inventory, connections: Connections, host: Host, patient: bool, extra_parts: Sequence[str]
+    inventory: Inventory,
+    connections: Connections,
+    host: Host,
+    patient: bool,
+    extra_parts: Sequence[str],
+    only: Collection[str] = (),
 ) -> HostFacts:
     request = _request_for(inventory, host)
     if any(record.runs_application for record in tiers_of(inventory, host.name)):
@@ -146,6 +207,7 @@ def _probe(
         "parts": parts,
         "services": request.services,
         "node_address": host.node_address,
+        "suffix": inventory.suffix,
     }
     if patient:
         settings["limit_seconds"] = PATIENT_PROBE_SECONDS
@@ -155,11 +217,14 @@ def _probe(
     if mounted := disks.mounted_volumes(inventory, host):
         settings["volumes"] = mounted
         parts.append("volumes")
+    if only:
+        settings["parts"] = [part for part in parts if part in only]
+        request.parts = [part for part in request.parts if part.__name__ in only]
     command = f"python3 -IS - {shlex.quote(json.dumps(settings))}"
     program = probes.with_secrets("node", request.secrets, functions=request.parts)
     try:
         result = connections.run(host, command, input=program, timeout_seconds=PATIENCE_SECONDS)
-        return parse_node(host.name, json.loads(result.stdout))
+        return parse_node(host.name, json.loads(result.stdout), inventory.suffix)
     except TimedOutError:
         raise LateError(host.name, PATIENCE_SECONDS) from None
     except CommandError as error:
@@ -169,9 +234,9 @@ def _probe(
         raise UnreachableError(host.name, f"the status probe's output cannot be parsed ({error})") from None
 
 
-def parse_node(name: str, raw: Mapping[str, Any]) -> HostFacts:
+def parse_node(name: str, raw: Mapping[str, Any], suffix: str = "") -> HostFacts:
     """A host's facts from the probe's output."""
-    response = Response(name, raw["parts"], dict(raw["errors"]))
+    response = Response(name, raw["parts"], dict(raw["errors"]), suffix)
     fields = {key: value for tier in CATALOG for key, value in tier.parse(response).items()}
     return HostFacts(host=name, unknown=response.errors, late=dict(raw.get("late", {})), **fields)
 

@@ -164,6 +164,7 @@ class Facts:
     answers: Mapping[str, Answer]  # by the address's name
     targets: cloud_targets.Targets | None = None  # of a cloud's load balancer
     in_dns: frozenset[str] = frozenset()  # failing load balancers that clients may still resolve to
+    additional: Mapping[str, Facts] = field(default_factory=dict)  # as each additional application sees them
 
 
 def parse_etcd_members(members: Iterable[Mapping[str, Any]]) -> tuple[EtcdMember, ...]:

@@ -11,8 +11,10 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from bulkhead.cluster.connections import ssh_command
+from bulkhead.config.applications import qualified
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
+from bulkhead.config.tiers import unit_of
 from bulkhead.status import codes
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Facts, HostFacts
@@ -114,6 +116,12 @@ class Judge:
     def application(self) -> str:
         return str(self.inventory.application.get("name", ""))
 
+    @property
+    def pools(self) -> dict[str, Any]:
+        """The application's pools, by their names on the load balancers."""
+        pools = self.inventory.application.get("pools", {})
+        return {qualified(name, self.inventory.suffix): pool for name, pool in pools.items()}
+
     def nodes(self, group: str) -> list[HostFacts]:
         """The group's hosts that were probed: `bulkhead queues` skips some."""
         nodes = self.facts.nodes
@@ -147,7 +155,7 @@ class Judge:
         return f"{ssh_command(self.inventory.host(host))} {command}"
 
     def journal(self, host: str, unit: str) -> str:
-        return f"bulkhead logs {host} --unit {unit}"
+        return f"bulkhead logs {host} --unit {unit_of(unit, self.inventory.suffix)}"
 
     def patronictl(self, host: str, arguments: str = "list") -> str:
         return self.on(host, f"sudo patronictl {arguments}")

@@ -76,7 +76,8 @@ def public_name(inventory: Inventory, address: str) -> str:
 
 def public_names(inventory: Inventory) -> list[str]:
     """Every name and address under which clients reach the site, the main one first."""
-    return [*map(str, inventory.variables.get("public_names") or ()), *inventory.public_addresses]
+    addresses = [] if inventory.suffix else inventory.public_addresses
+    return [*map(str, inventory.variables.get("public_names") or ()), *addresses]
 
 
 def ready_path(inventory: Inventory) -> str:

@@ -39,7 +39,7 @@ def pools(judge: Judge) -> tuple[Pool, ...]:
     # Before the first release every server is down: the missing release is the finding.
     servers = judge.reached("app_servers")
     no_release = bool(servers) and all(node.release and node.release.current is None for node in servers)
-    for name in judge.inventory.application.get("pools", {}):
+    for name in judge.pools:
         rows.append(pool_of(judge, name, f"pool_{name}", "app_servers", by_balancer))
     if not no_release:
         _check_pools(judge, rows, by_balancer)
@@ -47,7 +47,7 @@ def pools(judge: Judge) -> tuple[Pool, ...]:
     for backend, check in judge.back_ends.items():
         if any(statistics.backend(backend) for statistics in by_balancer.values()):
             rows.append(check(judge, by_balancer))
-    return tuple(rows)
+    return tuple(row for row in rows if row.servers or row.name != "cache")  # an application may have none
 
 
 def pool_of(judge: Judge, name: str, backend: str, group: str, by_balancer: Seen) -> Pool:
@@ -65,7 +65,7 @@ def _check_pools(judge: Judge, pools: list[Pool], by_balancer: Seen) -> None:
     """Adds one finding for all pools that lack the same number of servers on the same load balancers."""
     groups: dict[tuple[int, int, tuple[str, ...]], list[Pool]] = {}
     for pool in pools:
-        minimum = int(judge.inventory.application["pools"][pool.name].get("min_healthy", 1))
+        minimum = int(judge.pools[pool.name].get("min_healthy", 1))
         serving = {
             lb: sum(server.serving for server in statistics.backend(pool.backend).values())
             for lb, statistics in by_balancer.items()
@@ -137,7 +137,7 @@ def _hint(judge: Judge, server: Server, pools: list[str]) -> str:
     missing = [lb for lb, state in server.states.items() if state == "missing"]
     if missing:
         return judge.converge("load_balancers", missing[0])
-    return judge.journal(server.name, f"'{judge.application}-{only or '*'}@*'")
+    return judge.journal(server.name, f"'{judge.application}-{(only or '*').rpartition('.')[2]}@*'")
 
 
 def _is_drained(state: str) -> bool:

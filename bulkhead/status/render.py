@@ -17,6 +17,18 @@ from bulkhead.status.widgets import (
     styled,
 )
 
+OF_APPLICATION = (
+    "ADDRESSES",
+    "TRAFFIC, LAST 5 MIN",
+    "POOLS",
+    "QUEUES",
+    "CACHE",
+    "WORKERS",
+    "PROCESSES",
+    "TIMERS",
+    "RELEASES",
+)
+
 
 def render(view: View, console: Console) -> None:
     console.print(screen(view), crop=False)
@@ -24,9 +36,19 @@ def render(view: View, console: Console) -> None:
 
 def screen(view: View) -> RenderableType:
     shown = [
-        section(title, body) for tier in CATALOG for title, exists, body in tier.sections(view) if exists
+        section(title, body)
+        for title, body in _sections(view)
+        if not (view.applications and title in OF_APPLICATION)
     ]
+    for name, own in view.applications.items():
+        shown += [
+            section(f"{name}: {title}", body) for title, body in _sections(own) if title in OF_APPLICATION
+        ]
     return Group(_head(view), verdict(view.findings), *shown, _notices(view.notices), closing(view.findings))
+
+
+def _sections(view: View) -> list[tuple[str, RenderableType]]:
+    return [(title, body) for tier in CATALOG for title, exists, body in tier.sections(view) if exists]
 
 
 def _head(view: View) -> RenderableType:

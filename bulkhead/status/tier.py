@@ -44,6 +44,7 @@ class Response:
     host: str
     parts: Mapping[str, Any]
     errors: dict[str, str]
+    suffix: str = ""  # of the application
 
     def parsed(self, part: str, parse: Callable[[Any], Any]) -> Any:
         """Returns None if the part is missing. One that cannot be parsed is added to `errors`."""

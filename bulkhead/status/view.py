@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 from bulkhead.cluster.busy import Busy
@@ -30,8 +31,27 @@ from bulkhead.status.tiers.catalog import CATALOG, INTERNAL
 from bulkhead.status.tiers.databases import backups, fencing, members
 from bulkhead.status.tiers.load_balancers import acme, addresses
 from bulkhead.status.tiers.workers import background, consumers
+from bulkhead.terminal.screen import with_application
 
 HEALTHY, DEGRADED, OUTAGE = 0, 5, 6
+# Fields of View, and codes of findings, that concern one application.
+OF_APPLICATION = (
+    "addresses",
+    "pools",
+    "traffic",
+    "busy",
+    "releases",
+    "queues",
+    "workers",
+    "scheduler",
+    "processes",
+    "timers",
+    "caches",
+)
+APPLICATION_CODES = re.compile(
+    r"(pool|path|server|release|releases|deploy|queue|worker|scheduler|process|timer|cache)_.*"
+    r"|(database|broker|uploads)_login_refused|.*endpoint_failing|(converge|settings)_pending|maintenance_mode"
+)
 # The released names of fields in `--json`.
 JSON_NAMES = {"is_healthy": "well", "verified": "proven"}
 
@@ -84,6 +104,7 @@ class View:
     traffic: tuple[PoolTraffic, ...] = ()
     public_certificates: tuple[acme.PublicCertificate, ...] = ()
     object_stores: tuple[object_stores.ObjectStore, ...] = ()
+    applications: Mapping[str, View] = field(default_factory=dict)  # by name, if the cluster has several
 
     @property
     def exit_code(self) -> int:
@@ -93,10 +114,39 @@ class View:
         """For `--json`."""
         findings = [finding.data() for finding in self.findings]
         notices = [notice.data() for notice in self.notices]
-        return {**as_json(self), "findings": findings, "notices": notices, "exit_code": self.exit_code}
+        data = {**as_json(self), "findings": findings, "notices": notices, "exit_code": self.exit_code}
+        if applications := data.pop("applications"):
+            data["applications"] = {
+                name: {key: own[key] for key in OF_APPLICATION} for name, own in applications.items()
+            }
+        return data
 
 
 def view(inventory: Inventory, facts: Facts) -> View:
+    first = _view(inventory, facts)
+    if not inventory.has_several:
+        return first
+    views = {inventory.application_name: first}
+    views |= {name: _view(inventory.for_application(name), own) for name, own in facts.additional.items()}
+    findings = _named({name: own.findings for name, own in views.items()})
+    notices = _named({name: own.notices for name, own in views.items()})
+    return replace(first, applications=views, findings=findings, notices=notices)
+
+
+def _named(findings: Mapping[str, tuple[Finding, ...]]) -> tuple[Finding, ...]:
+    """Those of each application with its name, and those of the cluster once."""
+    merged: dict[tuple[str, ...], Finding] = {}
+    for name, own in findings.items():
+        for finding in own:
+            if APPLICATION_CODES.fullmatch(finding.code):
+                finding = replace(
+                    finding, what=f"{name}: {finding.what}", hint=with_application(finding.hint, name)
+                )
+            merged.setdefault((finding.code, finding.what), finding)
+    return tuple(sorted(merged.values(), key=lambda finding: finding.rank))
+
+
+def _view(inventory: Inventory, facts: Facts) -> View:
     judge = Judge(inventory, facts, back_ends=INTERNAL)
     # First, because an expired certificate or a rejected login causes many later findings.
     expiry = certificates.certificates(judge)

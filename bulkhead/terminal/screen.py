@@ -33,6 +33,20 @@ SHARED_HELP = {"yes": YES, "dry_run": DRY_RUN, "without_lock": WITHOUT_LOCK, "js
 # Commands in printed hints. The lab has its own, and `new` and `app.inspect` have no environment.
 _COMMAND = re.compile(r"\bbulkhead (?!lab\.|new\b|app\.inspect|--)(?=[a-z]+(?:\.[a-z]+)?\b)")
 _environment: str | None = None
+_application = ""
+# Commands that take --app. With several applications, these need it, and the others default to all.
+OF_ONE_APPLICATION = (
+    *("deploy", "rollback", "releases", "settings", "secrets.set", "app.check", "app.restart", "app.run"),
+    *("db.copy", "db.dump", "db.import", "db.load", "db.shell", "maintenance.off", "maintenance.on"),
+    *("queues", "dead-letters", "dead-letters.discard", "dead-letters.retry", "workers.restart"),
+    "uploads.import",
+)
+OF_ANY_APPLICATION = ("status", "logs", "drain", "undrain", "db.restore")
+_OF_APPLICATION = re.compile(
+    r"\bbulkhead (--environment \S+ )?"
+    rf"({'|'.join(OF_ONE_APPLICATION)}|(un)?drain|db.restore(?= --to))(?![.-]?\w)"
+    r"(?![^\n#`]* --app )"
+)
 
 
 def work_on(environment: str) -> None:
@@ -41,9 +55,21 @@ def work_on(environment: str) -> None:
     _environment = environment
 
 
+def work_on_application(name: str) -> None:
+    """Adds `--app` to the commands that are printed from now on."""
+    global _application
+    _application = name
+
+
+def with_application(text: str, name: str) -> str:
+    """Adds `--app` to those commands in the text that concern one application."""
+    return _OF_APPLICATION.sub(rf"\g<0> --app {name}", text) if name else text
+
+
 def typed_again(text: str, environment: str | None = None) -> str:
     """Adds `--environment` to the commands in the text. Default: the environment of `work_on`."""
     name = environment or _environment
+    text = with_application(text, _application)
     return _COMMAND.sub(f"bulkhead --environment {name} ", text) if name else text
 
 

@@ -1,6 +1,7 @@
 """Switches the primary away from this host before a converge restarts it, as `bulkhead patch` does.
 
     tier       databases or caches
+    suffix     for caches: that of an additional application
     standbys   for databases: the members that can take over, as Patroni lists them
 
 The load balancers hold requests meanwhile. That needs several commands on several hosts within a second, so
@@ -28,6 +29,7 @@ from bulkhead.operations.tiers.databases.members import RealMembers
 
 ARGUMENTS = {
     "tier": {"type": "str", "required": True, "choices": ["databases", "caches"]},
+    "suffix": {"type": "str", "default": ""},
     "standbys": {"type": "list", "elements": "dict", "default": []},
 }
 
@@ -53,7 +55,8 @@ class ActionModule(ActionBase):
                     successor = str(min(arguments["standbys"], key=_lag)["name"])
                     switchover.hand_over(switchover.Switchover(host, successor, 0), RealMembers(*access))
                 else:
-                    service = CacheService(inventory.groups[tier], RealCaches(*access))
+                    suffix = str(arguments["suffix"])
+                    service = CacheService(inventory.groups[tier], RealCaches(*access, suffix=suffix), suffix)
                     service.require_spare(host)
                     service.leave(host, Report(host, self._display.v, lambda *_, **__: None))
             except Error as error:

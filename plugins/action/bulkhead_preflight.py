@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +23,8 @@ from ansible.utils.display import Display
 from ansible.vars.hostvars import HostVars
 
 from bulkhead.cluster import recording
-from bulkhead.config import project_file
+from bulkhead.config import applications, project_file
+from bulkhead.config.ansible_scope import scope
 from bulkhead.config.ansible_values import is_secret
 from bulkhead.config.environment import Environment, HostVariables, LoadBalancer
 from bulkhead.config.inventory_files import own_files
@@ -32,6 +34,7 @@ from bulkhead.config.secrets import NAMES as SECRET_NAMES
 from bulkhead.config.tiers import TIERS
 from bulkhead.node.probes.converged import digest
 from bulkhead.preflight import play_inputs
+from bulkhead.preflight.applications import entries
 from bulkhead.preflight.check import check
 from bulkhead.preflight.cluster import Cluster
 from bulkhead.preflight.plays import Play, plays_of, read_yaml
@@ -48,6 +51,8 @@ COMMON = {
     *SECRET_NAMES,
     *(f"{group}_group" for group in TIERS),
     "application",
+    "application_suffix",
+    applications.VARIABLE,
 }
 
 # Variables that the rules check on every host, besides the options of its roles.
@@ -61,6 +66,7 @@ NAMES = {
     "pki_certificate",
     "pki_private_key",
 }
+APPLICATION_ROLES = ("builder", "celery", "exporters", "garage", "gunicorn", "processes", "release", "valkey")
 
 
 class ActionModule(ActionBase):
@@ -100,31 +106,52 @@ def _problems(playbook: Path, task_vars: Mapping[str, Any], templar: Templar) ->
         for host in cluster.hosts_in(play):
             for role in play.roles:
                 evaluator.add(host, specs[role])
-    problems = [*check(cluster), *_unwritable(evaluator.hosts)]
-    problems = [*evaluator.problems(problems), *problems]
+    if problems := entries(replace(cluster)):  # a copy, because the first application's sizes are cached
+        return problems
+    evaluators = [evaluator]
+    options = {name for role in APPLICATION_ROLES for name in specs.get(role, ())}
+    for name in applications.names({applications.VARIABLE: cluster.variable(applications.VARIABLE)}):
+        own = evaluator.in_scope(name, {*COMMON, *applications.OVERLAY, *options})
+        cluster.additional[name] = replace(
+            cluster, hosts=own.hosts, broken=own.broken.keys(), additional={}, whole=cluster
+        )
+        evaluators.append(own)
+    problems = check(cluster)
+    for own in evaluators:
+        problems += _unwritable(own.hosts)
+        problems = [*own.problems(problems), *problems]
+    in_vault = [
+        f"{secret}_{name}"
+        for name in cluster.variable(applications.VARIABLE) or ()
+        for secret in (applications.PASSWORD, applications.SECRETS, applications.SITE_PASSWORD)
+    ]
     files = own_files(Path(source).resolve() for source in task_vars.get("ansible_inventory_sources", ()))
-    for typo in typos(files, NAMES.union(*specs.values())):
+    for typo in typos(files, NAMES.union(in_vault, *specs.values())):
         if project_file.read().get("strict"):
             problems.append(typo)
         else:
             Display().display(f"WARNING: {typo}", color=COLOR_WARN)
     if not problems and (directory := recording.directory()):
-        inputs = _inputs([play for play in plays if play.pattern != "localhost"], cluster, evaluator)
+        inputs = _inputs([play for play in plays if play.pattern != "localhost"], cluster, evaluators)
         (directory / recording.INPUTS).write_text(json.dumps(inputs))
     return problems
 
 
-def _inputs(plays: Sequence[Play], cluster: Cluster, evaluator: _Evaluator) -> dict[str, Any]:
+def _inputs(plays: Sequence[Play], cluster: Cluster, evaluators: Sequence[_Evaluator]) -> dict[str, Any]:
     """For each play, a digest of its inputs on each host (ADR 41)."""
+    evaluator = evaluators[0]
     everyone = {host: evaluator.digest(host, play_inputs.OF_ALL_HOSTS) for host in evaluator.hosts}
     common = digest(json.dumps([play_inputs.code_digest(), cluster.groups, everyone]))
     inputs = {}
     for play in plays:
         names = play_inputs.names_of(play)
-        digests = {host: evaluator.digest(host, names) for host in cluster.hosts_in(play)}
+        scopes = evaluators if play_inputs.APPLICATION_TASKS in str(play.definition) else [evaluator]
+        digests = {host: [own.digest(host, names) for own in scopes] for host in cluster.hosts_in(play)}
         inputs[play.name] = {
             "independent": play_inputs.INDEPENDENT in play.variables,
-            "digests": {host: own and digest(common + own) for host, own in digests.items()},
+            "digests": {
+                host: digest(common + "".join(own)) if all(own) else "" for host, own in digests.items()
+            },
         }
     return inputs
 
@@ -164,6 +191,15 @@ class _Evaluator:
         self.hosts: dict[str, dict[str, Any]] = {}
         self.shared: dict[tuple[str, int], Any] = {}
         self.broken: dict[tuple[str, str], str] = {}
+
+    def in_scope(self, application: str, names: set[str]) -> _Evaluator:
+        """An evaluator for an additional application. It keeps the values of variables other than `names`."""
+        own, overlay = _Evaluator(self.hostvars, self.templar), scope(application)
+        for host, values in self.hosts.items():
+            own.variables[host] = self.variables[host] | overlay
+            own.hosts[host] = {name: value for name, value in values.items() if name not in names}
+            own.add(host, names & {*values, *overlay})
+        return own
 
     def add(self, host: str, names: Iterable[str]) -> None:
         values = self.hosts.setdefault(host, {})

@@ -15,7 +15,8 @@ from ansible.errors import AnsibleFilterError
 from jinja2 import pass_context
 
 from bulkhead.config import places, shape
-from bulkhead.config.defaults import completed
+from bulkhead.config.applications import SCOPE, descriptions
+from bulkhead.config.defaults import beside, completed
 from bulkhead.config.host_variables import values_of
 from bulkhead.config.logins import previous_logins
 from bulkhead.config.memory import APPLICATION, divide
@@ -46,10 +47,20 @@ def _of_application(function: Callable[..., Any]) -> Callable[..., Any]:
     @pass_context
     @functools.wraps(function)
     def wrapped(context: Any, value: Any, *arguments: Any, **named: Any) -> Any:
-        application = completed(plain(value), functools.partial(_nodes, context))
-        return with_plain(application, *arguments, **named)
+        return with_plain(_completed(context, value), *arguments, **named)
 
     return wrapped
+
+
+def _completed(context: Any, application: Any) -> Any:
+    nodes = functools.partial(_nodes, context)
+    return completed(plain(application), lambda: beside(nodes, application, _descriptions(context)))
+
+
+def _descriptions(context: Any) -> list[Any]:
+    """Those of all applications. In the scope of an additional one, only `hostvars` has the first."""
+    variables = context["hostvars"][context["inventory_hostname"]] if context.get(SCOPE) else context
+    return list(map(plain, descriptions(variables)))
 
 
 def _nodes(context: Any) -> frozenset[HostCapacity]:
@@ -89,9 +100,10 @@ def memory_share(context: Any, megabytes: int, tier: str) -> int:
     node = HostCapacity(megabytes, "app_servers" in tiers, "workers" in tiers)
     minimums = {}
     if node.pools or node.queues:
-        application = completed(plain(context["application"]), functools.partial(_nodes, context))
         beat = context.get("celery_beat_memory_megabytes", BEAT_MEGABYTES)
-        minimums[APPLICATION] = peak(application, node, beat)
+        minimums[APPLICATION] = sum(
+            peak(_completed(context, own), node, beat) for own in _descriptions(context)
+        )
     return divide(megabytes, tiers, minimums)[tier]
 
 

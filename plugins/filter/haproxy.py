@@ -12,6 +12,7 @@ from typing import Any
 
 from ansible.errors import AnsibleFilterError
 
+from bulkhead.config.applications import qualified, suffix_of
 from bulkhead.config.balancing import haproxy_internal_connections, haproxy_max_connections
 from bulkhead.config.tiers import TIERS
 from bulkhead.node.application.health import host_header
@@ -40,7 +41,7 @@ def haproxy_pools(application: Mapping[str, Any], servers: Sequence[Mapping[str,
     health = application.get("health") or {}
     return [
         {
-            "name": name,
+            "name": qualified(name, suffix_of(application)),
             "kind": pool["kind"],
             "listen_port": pool.get("listen_port"),
             "routes": [_without_nulls(route) for route in pool.get("routes") or []],
@@ -53,6 +54,21 @@ def haproxy_pools(application: Mapping[str, Any], servers: Sequence[Mapping[str,
             "servers": [{**server, "port": pool["port"]} for server in servers],
         }
         for name, pool in application["pools"].items()
+    ]
+
+
+def haproxy_all_sites(
+    first: Mapping[str, Any], additional: Sequence[Mapping[str, Any]], pools: Sequence[Pool]
+) -> list[dict[str, Any]]:
+    """The sites, each with its `pools`, its condition `only`, and the `key` that ends its variables."""
+    return [
+        {
+            **site,
+            "pools": [pool for pool in pools if pool["name"].rpartition(".")[0] == site["suffix"][1:]],
+            "only": f" site{site['suffix']}" if additional else "",
+            "key": site["suffix"].replace("-", "."),
+        }
+        for site in (first, *additional)
     ]
 
 
@@ -203,6 +219,7 @@ class FilterModule:
     def filters(self) -> dict[str, Callable[..., Any]]:
         return {
             "haproxy_pools": haproxy_pools,
+            "haproxy_all_sites": haproxy_all_sites,
             "haproxy_has_port_conflict": haproxy_has_port_conflict,
             "haproxy_routes": haproxy_routes,
             "haproxy_queue_limit": haproxy_queue_limit,

@@ -11,6 +11,7 @@ from ansible.errors import AnsibleFilterError
 from jinja2 import pass_context
 
 from bulkhead.config import alert_rules
+from bulkhead.config.applications import descriptions
 from bulkhead.config.monitoring import RECEIVERS, endpoints_of
 from bulkhead.config.receivers import Receivers
 from bulkhead.config.schema import plain, problems_with
@@ -22,9 +23,9 @@ Groups = Mapping[str, Sequence[str]]
 
 def _endpoints(context: Any, groups: Groups, hosts: Iterable[str]) -> dict[str, list[Endpoint]]:
     members = {tier: groups.get(str(context.get(f"{tier}_group") or tier), ()) for tier in TIERS}
-    application = context.get("application") or {}
+    applications = [own or {} for own in descriptions(context)]
     return {
-        host: endpoints_of([tier for tier in TIERS if host in members[tier]], application) for host in hosts
+        host: endpoints_of([tier for tier in TIERS if host in members[tier]], *applications) for host in hosts
     }
 
 

@@ -26,14 +26,18 @@ LAUNCHER = """\
 import sys
 
 sys.path.insert(0, "{programs}/python")
-from bulkhead.node.{module} import main
+{select}from bulkhead.node.{module} import main
 
 sys.exit(main(sys.argv[1:]))
 """
+SELECT = "from bulkhead.node import instance\n\ninstance.SUFFIX = {!r}\n"
 
 
-def node_programs(names: Sequence[str] | Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Entries for the package and a launcher for each name; a mapping gives the handlers of each as well."""
+def node_programs(names: Sequence[str] | Mapping[str, Any], suffix: str = "") -> list[dict[str, Any]]:
+    """Entries for the package and a launcher for each name; a mapping gives the handlers of each as well.
+
+    With an application's `suffix`, the launchers have it in their names and work for that application.
+    """
     handlers = names if isinstance(names, Mapping) else {}
     return [
         *(
@@ -53,8 +57,8 @@ def node_programs(names: Sequence[str] | Mapping[str, Any]) -> list[dict[str, An
         ),
         *(
             {
-                "path": f"{PROGRAMS}/{name}",
-                "content": launcher(name),
+                "path": f"{PROGRAMS}/{Path(name).stem}{suffix}{Path(name).suffix}",
+                "content": launcher(name, suffix),
                 "mode": "0755",
                 "notify": handlers.get(name) or [],
             }
@@ -69,7 +73,7 @@ def modules() -> list[str]:
     return sorted(str(file) for file in files if file.parts[0] != SENT_ONLY or file.name in ALSO_INSTALLED)
 
 
-def launcher(name: str) -> str:
+def launcher(name: str, suffix: str = "") -> str:
     stem = name.removesuffix(".py").replace("-", "_")
     files = [*SOURCES.glob(f"{stem}/commands.py"), *SOURCES.glob(f"*/{stem}.py")]
     if not files:
@@ -79,7 +83,8 @@ def launcher(name: str) -> str:
     loaded = dict(imported(files[0].read_text(), SOURCES, set()))
     for file in sorted({files[0], *loaded.values()}):
         digest.update(file.read_bytes())
-    return LAUNCHER.format(digest=digest.hexdigest()[:16], programs=PROGRAMS, module=module)
+    select = SELECT.format(str(suffix)) if suffix else ""
+    return LAUNCHER.format(select=select, digest=digest.hexdigest()[:16], programs=PROGRAMS, module=module)
 
 
 class FilterModule:

@@ -121,5 +121,5 @@ def walk(tasks: list[dict[str, Any]]) -> list[dict[str, Any]]:
 
 def test_hosts_are_marked_with_the_format_of_their_data() -> None:
     variables = yaml.safe_load((ROOT / "roles/base/vars/main.yml").read_text())
-    assert variables["__base_format"] == FORMAT
+    assert variables["__base_format"].startswith(f"{{{{ {FORMAT} if ")  # only with several applications
     assert variables["__base_version"] == __version__

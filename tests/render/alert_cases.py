@@ -180,6 +180,11 @@ CASES = {
         s("bulkhead_release_info", None),
         s("bulkhead_release_info", 1, release="", host="app1"),
     ),
+    "second application without a release": fires(
+        "ReleaseMissing",
+        s("bulkhead_release_info", 1, release="", host="app1", application="blog"),
+        s("bulkhead_cache_primary", 1, host="cache2", application="blog"),  # no split-brain
+    ),
     "two releases": fires("ReleaseMismatch", s("bulkhead_release_info", 1, release="b", host="app2")),
     **{
         f"{service} login": fires(

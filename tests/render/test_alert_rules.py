@@ -42,7 +42,7 @@ def checks(name: str, case: Case) -> Iterator[dict[str, Any]]:
     yield expect(firing, [] if case.ends else case.alerts, end)
     # The alert has every label that its annotations use.
     for alert in [] if case.ends else case.alerts:
-        used = set(re.findall(r"\$labels\.(\w+)", " ".join(alerts()[alert].annotations.values())))
+        used = set(re.findall(r"(?<!with )\$labels\.(\w+)", " ".join(alerts()[alert].annotations.values())))
         matchers = "".join(f', {label}!=""' for label in sorted(used))
         yield expect(f'ALERTS{{environment="{name}", alertname="{alert}"{matchers}}}', [alert], end)
 

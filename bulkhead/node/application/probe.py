@@ -22,7 +22,8 @@ def volume_backups(_settings: Settings) -> dict[str, Any] | None:
 
 
 def release(_settings: Settings) -> Any:
-    if not pathlib.Path(RELEASE_PROGRAM).exists():
+    program = RELEASE_PROGRAM + _settings.get("suffix", "")
+    if not pathlib.Path(program).exists():
         raise RuntimeError("this host was never converged as an application server or a worker")
     # Not -I: the program of 0.1.0 imports a module from its own directory.
-    return json.loads(output(sys.executable, "-ES", RELEASE_PROGRAM, "list"))
+    return json.loads(output(sys.executable, "-ES", program, "list"))

@@ -20,10 +20,11 @@ from typing import Any
 
 from bulkhead.node.application.command import Command, how_it_ended, program_of
 from bulkhead.node.etcd_gateway import EtcdError
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.lease import RENEW_SECONDS, Lease, LostError, Members, here
 from bulkhead.node.notify import notify
 
-SETTINGS_FILE = "/etc/bulkhead/release.d/processes.json"
+SETTINGS_FILE = f"/etc/bulkhead/release{SUFFIX}.d/processes.json"
 # Longer than Django needs to start on a busy host, so that a crash at startup fails the deploy.
 READY_SECONDS = 10.0
 # Counted from the last renewal of the lease, which lasts TTL_SECONDS. The unit's watchdog fires after both.

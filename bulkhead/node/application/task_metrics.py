@@ -16,8 +16,9 @@ from collections import Counter, defaultdict
 from pathlib import Path
 
 from bulkhead.node.exposition import Histogram, header, sample
+from bulkhead.node.instance import SUFFIX
 
-SOCKET = Path("/run/bulkhead-metrics/tasks.sock")
+SOCKET = Path(f"/run/bulkhead-metrics{SUFFIX}/tasks.sock")
 OUTCOMES = ("succeeded", "failed", "retried")
 WAIT_BOUNDS = (0.1, 0.5, 1, 5, 15, 60, 300, 900, 3600)
 MAX_TASKS = 500  # further names are counted as "other"

@@ -19,9 +19,10 @@ from bulkhead.node.application.command import Command, how_it_ended, program_of
 from bulkhead.node.application.timetable import Timetable, timetable
 from bulkhead.node.etcd_gateway import EtcdError
 from bulkhead.node.files import replace
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.lease import RENEW_SECONDS, Lease, LostError, Members, here, put, unchanged
 
-SETTINGS_FILE = "/etc/bulkhead/release.d/timers.json"
+SETTINGS_FILE = f"/etc/bulkhead/release{SUFFIX}.d/timers.json"
 # A call that comes later than this was not caused by the due time: the cluster was down, or the timer is new.
 LATE_SECONDS = 30
 # Between SIGTERM at the time limit and SIGKILL.

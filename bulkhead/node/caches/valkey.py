@@ -7,7 +7,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import IO, Any
 
-SOCKET = "/run/valkey/valkey.sock"
+from bulkhead.node.instance import SUFFIX
+
+SOCKET = f"/run/valkey{SUFFIX}/valkey.sock"
 ANSWER_SECONDS = 1.0
 # A primary and its replicas exchange a message every second.
 ALIVE_SECONDS = 3

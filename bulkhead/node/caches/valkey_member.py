@@ -34,9 +34,10 @@ from typing import Any
 
 from bulkhead.node.caches.valkey import RefusedError, Seen, SilentError, StoppedError, Valkey
 from bulkhead.node.etcd_gateway import EtcdError
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.lease import TTL_SECONDS, Lease, LostError, Members
 
-SETTINGS = Path("/etc/valkey/member.json")
+SETTINGS = Path(f"/etc/valkey/member{SUFFIX}.json")
 KEY = "primary"
 LOOPBACK = "127.0.0.1"
 

@@ -82,7 +82,7 @@ def etcd_session(settings: Settings) -> Any:
 
 
 def operations(settings: Settings) -> dict[str, Any]:
-    """The environment's lock, and its ledger from the last deploy or rollback on."""
+    """The environment's lock, and its ledger from the application's last deploy or rollback on."""
     gateway = etcd_session(settings)
     from bulkhead.node.etcd_gateway import decode, encode, end_of
 
@@ -104,6 +104,8 @@ def operations(settings: Settings) -> dict[str, Any]:
             entry = json.loads(decode(pair["value"]))
             by_revision.setdefault(revision, []).insert(0, entry)
             reached_deploy = reached_deploy or (
-                entry["event"] == "began" and entry["operation"] in ("deploy", "rollback")
+                entry["event"] == "began"
+                and entry["operation"] in ("deploy", "rollback")
+                and entry.get("suffix", "") == settings.get("suffix", "")
             )
     return {"lock": search("/bulkhead/lock"), "operations": sorted(by_revision.items())}

@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 
 from bulkhead.node.errors import Refusal
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.load_balancers.haproxy_block import checked, put
 from bulkhead.node.load_balancers.haproxy_socket import LateError, locked
 
@@ -21,7 +22,7 @@ def main(arguments: list[str]) -> int:
     try:
         allowed = {checked("client", network): "allowed" for network in arguments[1:]}
         with locked():
-            put("maintenance", allowed | ON if arguments[0] == "on" else {})
+            put(f"maintenance{SUFFIX}", allowed | ON if arguments[0] == "on" else {})
     except (Refusal, LateError, PermissionError) as error:
         print(f"haproxy-maintenance: {error}", file=sys.stderr)
         return 2

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import re
 import socket
 import ssl
 import sys
@@ -19,6 +20,7 @@ from typing import Any
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.load_balancers.haproxy_socket import (
     ADMIN_SOCKET,
     MASTER_SOCKET,
@@ -280,7 +282,8 @@ def change(mark: str, names: list[str]) -> None:
             # HAProxy would use a preferred server even while it is drained.
             preferred = ask(ADMIN_SOCKET, "get var proc.preferred")
             if any(f"<{state[name]['srv_name']}>" in preferred for name in selected):
-                _set_variable("preferred_until", "int(0)")
+                for suffix in {_suffix(name) or "" for name in selected}:
+                    _set_variable("preferred_until", suffix, "int(0)")
             for name in selected:
                 if response := ask(ADMIN_SOCKET, f"set server {name} state {mark}").strip():
                     raise Refusal(f"{name}: HAProxy refused {mark}: {response}")
@@ -295,14 +298,21 @@ def prefer(server: str, seconds: int) -> None:
     """Steer requests to a server (templates/haproxy/pools.cfg.j2). A reload forgets this."""
     with locked():
         state = parse(ask(ADMIN_SOCKET, "show servers state"))
-        pools = [state[name] for name in chosen(state, [server]) if name.startswith("pool_")]
+        pools = [state[name] for name in chosen(state, [server]) if _suffix(name) == SUFFIX]
         if not pools or any(mark_of(member) != "ready" for member in pools):
             raise Refusal(f"{server} is drained, or is in no pool. See: haproxy-marks show")
-        _set_variable("preferred", f"str({pools[0]['srv_name']})")
-        _set_variable("preferred_until", f"date({seconds})")
+        _set_variable("preferred", SUFFIX, f"str({pools[0]['srv_name']})")
+        _set_variable("preferred_until", SUFFIX, f"date({seconds})")
 
 
-def _set_variable(name: str, expression: str) -> None:
+def _suffix(server: str) -> str | None:
+    """That of the application, from `pool_web/host1` or `pool_blog.web/host1`. None for other back ends."""
+    match = re.match(r"pool_(?:(\w+)\.)?", server)
+    return (f"-{match[1]}" if match[1] else "") if match else None
+
+
+def _set_variable(name: str, suffix: str, expression: str) -> None:
+    name += suffix.replace("-", ".")
     if response := ask(ADMIN_SOCKET, f"experimental-mode on; set var proc.{name} expr {expression}").strip():
         raise Refusal(f"HAProxy refused to set proc.{name}: {response}")
 

@@ -77,9 +77,9 @@ def public_drained(_settings: Settings) -> bool:
     return DRAIN_MAP.exists() and bool(DRAIN_MAP.read_text().strip())
 
 
-def maintenance_mode(_settings: Settings) -> bool:
+def maintenance_mode(settings: Settings) -> bool:
     """Whether users get the maintenance page (load_balancers/haproxy_maintenance.py)."""
-    file = DRAIN_MAP.with_name("maintenance.map")
+    file = DRAIN_MAP.with_name(f"maintenance{settings.get('suffix', '')}.map")
     return file.exists() and bool(file.read_text().strip())
 
 

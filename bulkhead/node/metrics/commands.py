@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.node.files import replace
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.metrics import application, backups, hosts, operations, queues, volumes
 from bulkhead.node.metrics.gauges import Sample, gauge, render
 from bulkhead.node.probing import LIMIT
@@ -113,7 +114,8 @@ def collect(collectors: Sequence[Collector], now: float) -> str:
         collector.wait(deadline)
     texts = {collector.name: collector.text(now) for collector in collectors}
     health = [gauge("collector_up", text is not None, collector=name) for name, text in texts.items()]
-    own = render([*health, gauge("metrics_timestamp_seconds", round(time.time()))])
+    # The timestamp of an additional application would hide that the host's own service has stopped.
+    own = render(health if SUFFIX else [*health, gauge("metrics_timestamp_seconds", round(time.time()))])
     return own + "".join(filter(None, texts.values()))
 
 

@@ -26,10 +26,11 @@ OPTIONS = (
 
 
 class Bucket:
-    """Its methods raise OSError. None deletes a file of the bucket."""
+    """Its methods raise OSError."""
 
     def __init__(self, key: Mapping[str, str], owner: os.stat_result | None = None) -> None:
         """`owner`: a file as whose user and group rclone runs."""
+        self._remote = f":s3:{key['bucket']}" if "bucket" in key else REMOTE
         self._options: dict[str, Any] = {
             "env": {"RCLONE_S3_ACCESS_KEY_ID": key["id"], "RCLONE_S3_SECRET_ACCESS_KEY": key["secret"]},
             **({"user": owner.st_uid, "group": owner.st_gid, "extra_groups": []} if owner else {}),
@@ -44,16 +45,19 @@ class Bucket:
         return str(result.stdout.decode(errors="replace"))
 
     def is_empty(self) -> bool:
-        return not self._run("lsf", REMOTE)
+        return not self._run("lsf", self._remote)
+
+    def delete_all(self) -> None:
+        self._run("delete", self._remote)
 
     def mirror(self, directory: Path) -> None:
         directory.mkdir(exist_ok=True)
-        self._run("sync", REMOTE, directory)
+        self._run("sync", self._remote, directory)
 
     def add(self, directory: Path, existing: str = "--ignore-existing") -> None:
         """`existing`: rclone's rule for files that the bucket has already."""
-        self._run("copy", existing, directory, REMOTE)
+        self._run("copy", existing, directory, self._remote)
 
     def compare(self, directory: Path) -> None:
         """Fails unless the bucket has every file of the directory, with the same size and checksum."""
-        self._run("check", "--one-way", directory, REMOTE)
+        self._run("check", "--one-way", directory, self._remote)

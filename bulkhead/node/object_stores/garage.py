@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-SETTINGS = Path("/etc/garage/member.json")
+from bulkhead.node.instance import SUFFIX
+
+SETTINGS = Path(f"/etc/garage/member{SUFFIX}.json")
 SECRET = Path("/etc/garage/secret")
 SOCKET = "/run/garage/admin.sock"
 DATA = "/var/lib/garage"
@@ -45,6 +47,7 @@ class Garage:
         self.name: str = settings["name"]
         self.members: dict[str, str] = settings["members"]  # of the inventory, with their addresses
         self.key: dict[str, str] = settings["key"]
+        self.bucket = self.key.get("bucket", BUCKET)
         self.published: bool = settings["published"]
         self.reserved_bytes: int = settings["reserved_bytes"]
         self._seconds = seconds
@@ -74,7 +77,7 @@ class Garage:
         status, response = self._request(f"/v2/{operation}?{urlencode(query)}", body, headers)
         if status != http.client.OK:
             raise GarageError(f"{operation}: {json.loads(response).get('message')}")
-        return json.loads(response)
+        return json.loads(response or "null")
 
     def on_node(self, operation: str, body: object = None) -> Any:
         response = self.call(operation, body, node="self")

@@ -15,7 +15,7 @@ from pathlib import Path
 from bulkhead.node.errors import REFUSED, Refusal
 from bulkhead.node.object_stores import setup, watch
 from bulkhead.node.object_stores.bucket import Bucket
-from bulkhead.node.object_stores.garage import BUCKET, Garage, GarageError
+from bulkhead.node.object_stores.garage import Garage, GarageError
 from bulkhead.node.object_stores.probe import object_store
 
 IMPORTED = Path("/var/lib/bulkhead/uploads-imported")
@@ -31,6 +31,7 @@ def main(arguments: list[str]) -> int:
     add("identity", help="print this member's name, id and layout version")
     apply = add("apply", help="set up the layout, bucket and key, from the identities on standard input")
     apply.add_argument("--accept-lost-members", action="store_true")
+    add("create-bucket", help="set up only the bucket and key")
     add("verify", help="fail if `apply` has work to do")
     add("wait", help="wait until this member accepts the application's key")
     add("revoke", help="revoke the application's old keys")
@@ -52,12 +53,15 @@ def main(arguments: list[str]) -> int:
 def run(garage: Garage, args: argparse.Namespace) -> None:
     commands: dict[str, Callable[[], None]] = {
         "status": lambda: print(json.dumps(object_store({}))),
-        "size": lambda: print("{objects} {bytes}".format(**garage.call("GetBucketInfo", globalAlias=BUCKET))),
+        "size": lambda: print(
+            "{objects} {bytes}".format(**garage.call("GetBucketInfo", globalAlias=garage.bucket))
+        ),
         "watch": watch.run,
         "identity": lambda: print(json.dumps(setup.retry(partial(setup.identity, garage)))),
         "apply": lambda: setup.apply(
             garage, [*map(json.loads, sys.stdin)], accept_loss=args.accept_lost_members
         ),
+        "create-bucket": lambda: setup.retry(partial(setup.create_bucket, garage)),
         "verify": lambda: verify(garage),
         "wait": lambda: setup.retry(partial(setup.verify, garage)),
         "revoke": lambda: setup.revoke(garage),

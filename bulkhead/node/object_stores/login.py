@@ -23,21 +23,21 @@ def _log_in(environment: dict[str, str]) -> str | None:
     options = json.loads(environment["UPLOADS_S3_OPTIONS"])
     url = urlsplit(options["endpoint_url"])
     with connect(url.hostname, url.port, options["verify"]) as server:
-        status = bucket_status(server, options["access_key"], options["secret_key"])
+        status = bucket_status(server, options["access_key"], options["secret_key"], options["bucket_name"])
     return {"403": "the key is refused", "404": "the bucket does not exist"}.get(status)
 
 
-def bucket_status(server: socket.socket, id: str, secret: str) -> str:
+def bucket_status(server: socket.socket, id: str, secret: str, bucket: str = "uploads") -> str:
     """The HTTP status of a HEAD request for the bucket."""
     now, payload = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256().hexdigest()
     scope, names = f"{now[:8]}/garage/s3/aws4_request", "host;x-amz-content-sha256;x-amz-date"
     headers = ["host:garage", f"x-amz-content-sha256:{payload}", f"x-amz-date:{now}"]
-    request = "\n".join(["HEAD", "/uploads", "", *headers, "", names, payload])
+    request = "\n".join(["HEAD", f"/{bucket}", "", *headers, "", names, payload])
     message = "\n".join(["AWS4-HMAC-SHA256", now, scope, hashlib.sha256(request.encode()).hexdigest()])
     signature = f"AWS4{secret}".encode()
     for part in (*scope.split("/"), message):
         signature = hmac.digest(signature, part.encode(), "sha256")
     fields = f"Credential={id}/{scope},SignedHeaders={names},Signature={signature.hex()}"
-    lines = ["HEAD /uploads HTTP/1.1", *headers, f"authorization:AWS4-HMAC-SHA256 {fields}", "", ""]
+    lines = [f"HEAD /{bucket} HTTP/1.1", *headers, f"authorization:AWS4-HMAC-SHA256 {fields}", "", ""]
     server.sendall("\r\n".join(lines).encode())
     return server.recv(1000).decode(errors="replace").partition(" ")[2][:3]

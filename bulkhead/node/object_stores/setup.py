@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.object_stores.bucket import LOCAL_PORT
+from bulkhead.node.object_stores.bucket import LOCAL_PORT, Bucket
 from bulkhead.node.object_stores.garage import BUCKET, Garage, GarageError
 from bulkhead.node.object_stores.login import bucket_status
 
@@ -69,7 +69,7 @@ def apply(garage: Garage, identities: Sequence[Mapping[str, Any]], *, accept_los
         garage.call("ApplyClusterLayout", {"version": version + 1})
         print(f"members: {', '.join(layout)}")
     _skip_departed(garage)
-    retry(partial(_create_bucket, garage))
+    retry(partial(create_bucket, garage))
 
 
 def _skip_departed(garage: Garage) -> None:
@@ -82,15 +82,15 @@ def _skip_departed(garage: Garage) -> None:
         garage.call("ClusterLayoutSkipDeadNodes", request)
 
 
-def _create_bucket(garage: Garage) -> None:
+def create_bucket(garage: Garage) -> None:
     id = garage.key["id"]
-    if not any(BUCKET in bucket["globalAliases"] for bucket in garage.call("ListBuckets")):
-        garage.call("CreateBucket", {"globalAlias": BUCKET})
+    if not any(garage.bucket in bucket["globalAliases"] for bucket in garage.call("ListBuckets")):
+        garage.call("CreateBucket", {"globalAlias": garage.bucket})
     if not any(key["id"] == id for key in garage.call("ListKeys")):
         garage.call(
             "ImportKey", {"accessKeyId": id, "secretAccessKey": garage.key["secret"], "name": KEY_NAME}
         )
-    bucket = garage.call("GetBucketInfo", globalAlias=BUCKET)
+    bucket = garage.call("GetBucketInfo", globalAlias=garage.bucket)
     if id not in _allowed(bucket):
         garage.call("AllowBucketKey", {"bucketId": bucket["id"], "accessKeyId": id, "permissions": ACCESS})
         print("added the application's key")
@@ -102,6 +102,17 @@ def _create_bucket(garage: Garage) -> None:
         print("published" if garage.published else "private")
 
 
+def delete_bucket(garage: Garage) -> None:
+    if garage.bucket == BUCKET:
+        raise Refusal("the first application's bucket cannot be deleted")
+    for bucket in garage.call("ListBuckets"):
+        if garage.bucket in bucket["globalAliases"]:
+            create_bucket(garage)  # a rotation may have changed the key since the application was removed
+            Bucket(garage.key).delete_all()
+            garage.call("CleanupIncompleteUploads", {"bucketId": bucket["id"], "olderThanSecs": 0})
+            garage.call("DeleteBucket", {}, id=bucket["id"])
+
+
 def _allowed(bucket: Mapping[str, Any]) -> set[str]:
     """The application's keys. Keys that an operator has added are left alone."""
     keys = (key for key in bucket["keys"] if key["name"] == KEY_NAME)
@@ -110,7 +121,7 @@ def _allowed(bucket: Mapping[str, Any]) -> set[str]:
 
 def revoke(garage: Garage) -> None:
     """Keeps the keys, without permissions. A deleted one could not return with an older secrets file."""
-    bucket = garage.call("GetBucketInfo", globalAlias=BUCKET)
+    bucket = garage.call("GetBucketInfo", globalAlias=garage.bucket)
     for id in _allowed(bucket) - {garage.key["id"]}:
         garage.call("DenyBucketKey", {"bucketId": bucket["id"], "accessKeyId": id, "permissions": ACCESS})
         print("revoked an old key")
@@ -120,7 +131,7 @@ def verify(garage: Garage) -> None:
     """Raises OSError unless this member is set up as the inventory says, and accepts the key."""
     if {peer.name for peer in garage.peers()} != garage.members.keys():
         raise GarageError("its members differ from the inventory")
-    bucket = garage.call("GetBucketInfo", globalAlias=BUCKET)
+    bucket = garage.call("GetBucketInfo", globalAlias=garage.bucket)
     if garage.key["id"] not in _allowed(bucket) or bucket["websiteAccess"] != garage.published:
         raise GarageError("the bucket's permissions differ from the inventory")
     with socket.create_connection(("127.0.0.1", LOCAL_PORT), timeout=30) as server:

@@ -104,9 +104,12 @@ class Watch:
 
     def remove_abandoned_uploads(self) -> None:
         garage = Garage(seconds=3600)  # it scans the bucket
-        bucket = garage.call("GetBucketInfo", globalAlias=BUCKET)
-        if bucket["unfinishedUploads"]:
-            garage.call("CleanupIncompleteUploads", {"bucketId": bucket["id"], "olderThanSecs": DAY_SECONDS})
+        for bucket in garage.call("ListBuckets"):
+            is_own = any(alias.startswith(BUCKET) for alias in bucket["globalAliases"])
+            if is_own and garage.call("GetBucketInfo", id=bucket["id"])["unfinishedUploads"]:
+                garage.call(
+                    "CleanupIncompleteUploads", {"bucketId": bucket["id"], "olderThanSecs": DAY_SECONDS}
+                )
 
 
 def run() -> None:

@@ -26,11 +26,13 @@ SHORT_WAIT_MILLISECONDS = 250
 def busy(_settings: dict[str, Any]) -> dict[str, dict[str, Any]]:
     """By pool: requests that wait, for how many seconds there were some, and [path, requests, mean seconds]
     of those that took most of the threads' time."""
-    if not QUEUE_SOCKET.exists() or not waiting():
+    suffix = _settings.get("suffix", "")
+    socket = pathlib.Path(f"{QUEUE_SOCKET.parent}{suffix}", QUEUE_SOCKET.name)
+    if not socket.exists() or not waiting(socket):
         return {}
     time.sleep(BURST_SECONDS)  # a burst is over by the second check
-    queued = waiting()
-    lines = slow_requests() if queued else []
+    queued = waiting(socket)
+    lines = slow_requests(suffix) if queued else []
     return {
         pool: {"waiting": count, "seconds": busy_for(pool, lines), "slowest": slowest(pool, lines)}
         for pool, count in queued.items()
@@ -45,8 +47,8 @@ def is_moving(pool: str, lines: list[dict[str, Any]]) -> bool:
     return bool(waits) and all(0 <= wait < SHORT_WAIT_MILLISECONDS for wait in waits) and any(waits)
 
 
-def waiting() -> dict[str, int]:
-    statistics = ask_haproxy(str(QUEUE_SOCKET), "show stat", 1)
+def waiting(socket: pathlib.Path = QUEUE_SOCKET) -> dict[str, int]:
+    statistics = ask_haproxy(str(socket), "show stat", 1)
     rows = csv.DictReader(statistics.removeprefix("# ").splitlines())
     counts = {row["pxname"]: int(row["qcur"]) for row in rows if row["svname"] == "BACKEND"}
     return {
@@ -54,14 +56,14 @@ def waiting() -> dict[str, int]:
     }
 
 
-def slow_requests() -> list[dict[str, Any]]:
+def slow_requests(suffix: str = "") -> list[dict[str, Any]]:
     """The latest first."""
     since = f"--since=@{time.time() - RECENT_SECONDS:.0f}"
     command = [
         "journalctl",
         "--quiet",
         "--namespace=+requests",
-        "--unit=request-queue",
+        f"--unit=request-queue{suffix}",
         "--output=cat",
         "--reverse",
         "--lines=5000",

@@ -160,9 +160,12 @@ def matches(entry: Entry, query: dict[str, Any]) -> bool:
     if query["request"]:
         return query["request"] in (entry["request_id"], entry["task_id"])
     if query["pool"] and unit == request_log.IDENTIFIER:
+        pools = query["pool"].split(",")
         if request:
-            return bool(request_log.pool_of(request) == query["pool"])
-        return bool(re.search(rf"\b{request_log.POOL}{re.escape(query['pool'])}[/ ]", entry["message"]))
+            return request_log.pool_of(request) in pools
+        return bool(
+            re.search(rf"\b{request_log.POOL}({'|'.join(map(re.escape, pools))})[/ ]", entry["message"])
+        )
     if query["units"]:
         names = (unit, unit.rpartition(".")[0], unit.partition("@")[0])
         return any(fnmatch.filter(names, pattern) for pattern in query["units"])

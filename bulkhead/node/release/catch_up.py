@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from bulkhead.node.errors import Busy, Refusal
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.notify import notify
 from bulkhead.node.peers import PeerGroup, write_json
 from bulkhead.node.release import host, marks, settings, systemd, transfer
@@ -22,7 +23,7 @@ from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.marks import APPLIED, PENDING, DeployMark
 from bulkhead.node.release.switch import switch
 
-PEERS_FILE = Path("/etc/bulkhead/release-peers.json")
+PEERS_FILE = Path(f"/etc/bulkhead/release-peers{SUFFIX}.json")
 POLL_SECONDS = 2
 POLLED_PEERS = 2  # in each round, so that a host's work does not grow with the cluster
 POLLED_PEERS_AT_START = 16

@@ -12,16 +12,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from bulkhead.node.errors import Busy, Refusal
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.release import systemd
 from bulkhead.node.release.services import TYPES, Service
 from bulkhead.node.release.timers import Timer
 
-SETTINGS_FILE = "/etc/bulkhead/release.json"
-SERVICES_DIRECTORY = "/etc/bulkhead/release.d"  # a file of each role whose services run here
-LOCK_FILE = "/run/lock/bulkhead-release.lock"
+SETTINGS_FILE = f"/etc/bulkhead/release{SUFFIX}.json"
+SERVICES_DIRECTORY = f"/etc/bulkhead/release{SUFFIX}.d"  # a file of each role whose services run here
+LOCK_FILE = f"/run/lock/bulkhead-release{SUFFIX}.lock"
 CATCH_UP = "catch-up"  # an action that holds the lock
 # The units of the roles celery and processes do not start while this file exists.
-DRAIN_MARK = pathlib.Path("/var/lib/bulkhead/drained")
+DRAIN_MARK = pathlib.Path(f"/var/lib/bulkhead/drained{SUFFIX}")
 
 States = dict[tuple[Service, str], tuple[str, str]]  # of a service and a release: active and sub state
 

@@ -107,7 +107,8 @@ class Recovery:
             clients.record_release(self._inventory, self._connections, self._ledger(), self._say)
         else:
             self._volumes()
-            self._application()
+            for inventory in self._inventory.per_application:
+                self._application(inventory)
         elapsed = clock(time.monotonic() - self._started).strip()
         self._say(f"\nRecovered {self._inventory.environment_name} in {elapsed}. Check it: bulkhead status")
         if self._unreachable:
@@ -209,19 +210,25 @@ class Recovery:
         with self._operation.locked(self._connections) as actions:
             recover_volumes(self._operation, self._connections, actions, at)
 
-    def _application(self) -> None:
-        inventory, connections = self._inventory, self._connections
-        self._stage("Deploy the application")
+    def _application(self, inventory: Inventory) -> None:
+        connections = self._connections
+        self._stage(f"Deploy {inventory.application_name if inventory.has_several else 'the application'}")
+        revision = None if inventory.suffix else self._request.revision
         hosts = [*inventory.hosts("app_servers"), *inventory.hosts("workers")]
         nodes = facts.probe_hosts(inventory, connections, hosts, patient=True).values()
         running = {node.release.current if node.release else None for node in nodes if not node.unreachable}
         live = live_release.read(inventory, connections)
         is_current = running == {live.id} if live else None not in running
-        if is_current and not self._request.revision:
+        if is_current and not revision:
             self._say(f"Release {listed(sorted(map(str, running)))} is already live.")
             return
-        release = _release(inventory, connections, self._operation, live, self._request.revision)
-        if running == {None} and inventory.hosts("load_balancers"):
+        if inventory.suffix and live is None:  # its database is empty
+            self._say(
+                f"It had no release at that time. Run: bulkhead deploy --app {inventory.application_name}"
+            )
+            return
+        release = _release(inventory, connections, self._operation, live, revision)
+        if running == {None} and not inventory.suffix and inventory.hosts("load_balancers"):
             # New load balancers start one at a time, so the first has all addresses. No client notices.
             home = Operation(inventory, "lb.failback", yes=True)
             failover.operate(home, connections, move.home, drain_deadline="5")

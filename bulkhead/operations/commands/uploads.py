@@ -31,7 +31,7 @@ BATCH_BYTES, BATCH_FILES = 256 * 10**6, 1000
 ARCHIVE, STAGING = "/var/lib/bulkhead/import.tar", "/var/lib/bulkhead/import"
 UNPACK = (
     f"set -e; trap 'rm -rf {ARCHIVE} {STAGING}' EXIT; rm -rf {STAGING}; mkdir -m 700 {STAGING}; "
-    f"tar --extract --no-same-owner --file {ARCHIVE} --directory {STAGING}; {MEMBER} import {STAGING}"
+    f"tar --extract --no-same-owner --file {ARCHIVE} --directory {STAGING}; {MEMBER}{{}} import {STAGING}"
 )
 # Whether the live release would use the object store. It connects to nothing.
 TRY_STORAGE = (
@@ -108,7 +108,9 @@ def _move_volume(operation: Operation, connections: Connections) -> None:
 
 def _copy(actions: Actions, connections: Connections, host: Host, source: str, steps: Steps) -> None:
     pool = ThreadPoolExecutor(1)
-    copy = pool.submit(MEMBER.run, actions, host, "import", "--live", source, seconds=COPY_SECONDS)
+    copy = pool.submit(
+        MEMBER.of(host.suffix).run, actions, host, "import", "--live", source, seconds=COPY_SECONDS
+    )
     pool.shutdown(wait=False)  # Ctrl-C must not wait for it
     while wait([copy], PROGRESS_SECONDS).not_done:
         steps.note(_size(connections, host))
@@ -116,7 +118,7 @@ def _copy(actions: Actions, connections: Connections, host: Host, source: str, s
 
 
 def _size(connections: Connections, host: Host) -> str:
-    result = MEMBER.run(connections, host, "size", check=False)
+    result = MEMBER.of(host.suffix).run(connections, host, "size", check=False)
     if result.code:
         raise FailedError(
             f"The object store on {host.name} is not ready: {last_line(result.stderr)}",
@@ -144,7 +146,11 @@ def _send_directory(operation: Operation, connections: Connections, root: Path) 
                     for path in batch:
                         archive.add(path, path.relative_to(root))
                 connections.put(host, Path(file.name), ARCHIVE, mode=0o600, timeout_seconds=COPY_SECONDS)
-            if (result := actions.run(host, UNPACK, timeout_seconds=COPY_SECONDS, check=False)).code:
+            if (
+                result := actions.run(
+                    host, UNPACK.format(host.suffix), timeout_seconds=COPY_SECONDS, check=False
+                )
+            ).code:
                 raise FailedError(
                     f"The import stopped: {last_line(result.stderr)}",
                     hint=f"If a stored file has its name, rename it. Then run: {operation.command}",

@@ -17,13 +17,15 @@ def call(actions: Actions, host: Host, command: str, timeout_seconds: float, std
     """Runs the host's release program (bulkhead/node/release) and returns its output. First waits for any run
     that another controller left behind, which finishes on its own."""
     action, *arguments = shlex.split(command)
-    result = PROGRAM.run_when_idle(actions, host, action, *arguments, input=stdin, seconds=timeout_seconds)
+    result = PROGRAM.of(host.suffix).run_when_idle(
+        actions, host, action, *arguments, input=stdin, seconds=timeout_seconds
+    )
     if result.code:
         raise failure(
             host,
             f"`release {action}` failed",
             result,
             action=action,
-            hint=f"List its releases: {ssh_command(host)} sudo {PROGRAM} list",
+            hint=f"List its releases: {ssh_command(host)} sudo {PROGRAM.of(host.suffix)} list",
         )
     return result.stdout

@@ -4,7 +4,7 @@ returns."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
@@ -155,6 +155,11 @@ class LiveTier:
     @property
     def inventory(self) -> Inventory:
         return self.access[0]
+
+    def per_application(self) -> list[LiveTier]:
+        """The tier as each application sees it that uses it."""
+        users = (own for own in self.inventory.per_application if own.hosts(self.record.group))
+        return [replace(self, access=(own, *self.access[1:])) for own in users]
 
     def without_drain(self, notice: str = "") -> Service:
         """`notice`: the impact of a restart on clients."""

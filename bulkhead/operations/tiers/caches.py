@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
-from typing import Protocol
+from typing import Any, Protocol
 
 from bulkhead.cluster import valkey
 from bulkhead.cluster.programs import Program
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.problem import listed
+from bulkhead.config.tiers import application_units, unit_of
 from bulkhead.errors import Error, FailedError, RefusedError
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.membership import Membership
@@ -27,9 +28,10 @@ from bulkhead.operations.tiers.load_balancers.hold import Redirect, clients_held
 MEMBER = Program("valkey-member")
 STATUS_SECONDS = 10.0
 TAKEOVER_SECONDS = 30.0
+UNIT = "valkey-server.service"
 # Running requests get a second. Valkey lets its replicas catch up before it exits.
-STOP = "sleep 1; systemctl stop valkey-server.service"
-START = "systemctl start valkey-server.service"
+STOP = f"sleep 1; systemctl stop {UNIT}"
+START = f"systemctl start {UNIT}"
 
 
 class Caches(Protocol):
@@ -47,22 +49,29 @@ class Caches(Protocol):
 class RealCaches(Remote):
     group = "caches"
 
+    def __init__(self, *access: Any, suffix: str = "", **more: Any) -> None:
+        super().__init__(*access, **more)
+        self._suffix = suffix
+
     def members(self, hosts: Iterable[str]) -> Mapping[str, valkey.CacheMember]:
         """The state of each host that responds."""
         states = self._connections.map_hosts(
             [self._hosts[name] for name in hosts],
-            lambda host: valkey.parse(MEMBER.json(self._connections, host, "status", seconds=STATUS_SECONDS)),
+            lambda host: valkey.parse(
+                MEMBER.of(self._suffix).json(self._connections, host, "status", seconds=STATUS_SECONDS)
+            ),
         )
         return {name: state for name, state in states.items() if not isinstance(state, Error)}
 
     def requests_held(self) -> AbstractContextManager[Redirect]:
-        return clients_held(self._inventory, self._connections, ("valkey",))
+        return clients_held(self._inventory, self._connections, (f"valkey{self._suffix}",))
 
 
 class CacheService(Service):
-    def __init__(self, hosts: Iterable[str], caches: Caches) -> None:
+    def __init__(self, hosts: Iterable[str], caches: Caches, suffix: str = "") -> None:
         super().__init__("caches", hosts)
         self._caches = caches
+        self._stop, self._start = (command.replace(UNIT, unit_of(UNIT, suffix)) for command in (STOP, START))
 
     def order(self) -> list[str]:
         return sorted(self.hosts, key=self._primaries(self.hosts).__contains__)
@@ -89,17 +98,17 @@ class CacheService(Service):
         report("switching the cache over to a replica")
         replicas = self._in_sync(others)  # a dead one would delay every poll
         with self._caches.requests_held() as redirect:
-            self._caches.work(host, STOP, START_SECONDS)
+            self._caches.work(host, self._stop, START_SECONDS)
             primaries = poll_until(
                 partial(self._primaries, replicas), seconds=TAKEOVER_SECONDS, poll_seconds=0.1
             )
             if not primaries:
-                self._caches.work(host, START, START_SECONDS)
+                self._caches.work(host, self._start, START_SECONDS)
                 raise FailedError(f"No cache replica took over from {host}.", hint=STATUS)
             redirect(host, primaries[0])
 
     def rejoin(self, host: str, report: Report) -> None:
-        self._caches.work(host, START, START_SECONDS)
+        self._caches.work(host, self._start, START_SECONDS)
 
     def wait_healthy(self, host: str) -> None:
         def require_in_sync() -> None:
@@ -109,7 +118,7 @@ class CacheService(Service):
         wait_until_passes(require_in_sync, host, START_SECONDS)
 
     def abandon(self, host: str, say: Callable[[str], None]) -> str:
-        return f"Start its cache: {self._caches.command(host, f'sudo {START}')}"
+        return f"Start its cache: {self._caches.command(host, f'sudo {self._start}')}"
 
     def _in_sync(self, hosts: Iterable[str]) -> list[str]:
         return [name for name, member in self._caches.members(hosts).items() if member.in_sync]
@@ -123,6 +132,11 @@ class CacheMembership(Membership):
 
     group = "caches"
 
+    def units(self) -> tuple[str, ...]:
+        additional = self.survey.inventory.per_application[1:]
+        own = (unit for view in additional for unit in application_units(self.tier.units, view.application))
+        return (*super().units(), *own)
+
     def check_data(self, leaving: Collection[str]) -> None:
         super().check_data(leaving)
         staying = [node for node in self.survey.nodes_of(self.group) if node.host not in leaving]
@@ -131,4 +145,5 @@ class CacheMembership(Membership):
 
 
 def service(tier: LiveTier) -> Service:
-    return CacheService(tier.hosts, RealCaches(*tier.access))
+    suffix = tier.inventory.suffix
+    return CacheService(tier.hosts, RealCaches(*tier.access, suffix=suffix), suffix)

@@ -38,6 +38,7 @@ CATALOG: Mapping[type[Membership], Callable[[LiveTier], Service]] = {
     backups.Backups: backups.service,
 }
 MEMBERSHIPS = tuple(CATALOG)
+PER_APPLICATION = ("workers", "caches")  # each application has a service of its own there
 
 
 def services_of(
@@ -47,8 +48,13 @@ def services_of(
 
     `drain_seconds` limits the wait for a load balancer's connections."""
     services = {membership.group: service for membership, service in CATALOG.items()}
-    return [
-        services[tier.group](LiveTier(tier, hosts, (inventory, connections, actions), drain_seconds))
+    tiers = [
+        LiveTier(tier, hosts, (inventory, connections, actions), drain_seconds)
         for tier in reversed(CONVERGE_ORDER)
         if (hosts := [host.name for host in inventory.hosts(tier.group)])
+    ]
+    return [
+        services[tier.record.group](own)
+        for tier in tiers
+        for own in (tier.per_application() if tier.record.group in PER_APPLICATION else [tier])
     ]

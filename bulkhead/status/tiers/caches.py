@@ -9,6 +9,7 @@ from rich.console import RenderableType
 
 from bulkhead.cluster import valkey
 from bulkhead.config.problem import listed
+from bulkhead.config.tiers import unit_of
 from bulkhead.node.caches import probe
 from bulkhead.node.caches.login import cache_login
 from bulkhead.status.codes import Code
@@ -36,7 +37,7 @@ class Cache:
 
 def caches(judge: Judge) -> tuple[Cache, ...]:
     nodes = judge.nodes("caches")
-    rows = tuple(map(_row, nodes))
+    rows = tuple(_row(node, unit_of(SERVER, judge.inventory.suffix)) for node in nodes)
     if nodes:
         _check_primary(judge, nodes)
         for node, row in zip(nodes, rows, strict=True):
@@ -44,10 +45,10 @@ def caches(judge: Judge) -> tuple[Cache, ...]:
     return rows
 
 
-def _row(node: HostFacts) -> Cache:
+def _row(node: HostFacts, unit: str) -> Cache:
     member = node.cache
     if member is None:
-        unit_state = node.services.get(SERVER, "active")
+        unit_state = node.services.get(unit, "active")
         state = (
             "unreachable" if node.unreachable else unit_state if unit_state != "active" else "does not answer"
         )
@@ -81,7 +82,8 @@ def _check_primary(judge: Judge, nodes: list[HostFacts]) -> None:
 
 
 def _check_member(judge: Judge, node: HostFacts, row: Cache) -> None:
-    if node.unreachable is not None or node.services.get(SERVER, "active") != "active":
+    unit = unit_of(SERVER, judge.inventory.suffix)
+    if node.unreachable is not None or node.services.get(unit, "active") != "active":
         return  # already reported
     if node.cache is None:
         message = f"{node.host}: Valkey does not respond: {node.unknown.get('cache', UNKNOWN)}"
@@ -104,7 +106,7 @@ def _cache_pool(judge: Judge, by_balancer: Seen) -> Pool:
     """Adds a finding for each member that the load balancers use in the wrong role."""
     members = {node.host: node.cache for node in judge.nodes("caches") if node.cache is not None}
     expected = {host for host, member in members.items() if member.leads}
-    pool = in_roles(pool_of(judge, "cache", CACHE, "caches", by_balancer), expected)
+    pool = in_roles(pool_of(judge, "cache", CACHE + judge.inventory.suffix, "caches", by_balancer), expected)
     for server in pool.servers:
         if not server.is_healthy and server.name in members:
             message = misplaced(pool, server, expected)

@@ -4,7 +4,7 @@
 # Off, because it accepts the CA's terms of service and publishes the names in certificate transparency logs.
 acme_enabled: false
 # One certificate for each name, so that a name without DNS does not block the others.
-acme_names: "{{ public_names }}"
+acme_names: "{{ all_public_names | default(public_names) }}"
 acme_directory_url: https://acme-v02.api.letsencrypt.org/directory
 acme_email: ""
 # `bulkhead secrets` generates it. Preflight requires it if ACME is enabled.

@@ -23,7 +23,7 @@ argument_specs:
       acme_names:
         type: list
         elements: str
-        default: "{{ public_names }}"
+        default: "{{ all_public_names | default(public_names) }}"
         description: DNS names, with one certificate for each. Wildcards need acme_dns_provider.
       acme_directory_url:
         type: str

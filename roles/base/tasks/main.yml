@@ -13,3 +13,7 @@
 
 - name: Service
   ansible.builtin.import_tasks: service.yml
+
+- name: Additional applications
+  ansible.builtin.import_tasks: applications.yml
+  when: __base_application_commands | length > 0

@@ -7,7 +7,7 @@ __base_packages:
   - sudo
 
 # Same as FORMAT in bulkhead/__init__.py, which explains it.
-__base_format: 1
+__base_format: "{{ 2 if __base_application_commands else 1 }}"
 # Same as __version__ there. `bulkhead status` reports hosts with an older one.
 __base_version: 0.3.0
 
@@ -48,3 +48,7 @@ __base_loopback_name: "{{ '127[.]0[.]1[.]1\\s' if 'own-name' in __base_host.stdo
 
 __base_former_keys: >-
   {{ base_former_operators | map('regex_replace', '^(.*)$', '/home/\1/.ssh/authorized_keys') }}
+
+__base_application_commands: >-
+  {{ additional_applications | default([]) | zip(application_slots | default([])) | map('join', ' reserve ')
+     + removed_applications | default([]) | product(['stop']) | map('join', ' ') }}

@@ -32,3 +32,9 @@ builder_memory_percent: 85
 # Limit for a build's reads, and for its writes, on the disk of builder_directory. 0: no limit. The shared inventory
 # sets one on a host that has other tiers, because etcd holds an election when its writes stall.
 builder_disk_megabytes_per_second: 0
+
+# For an additional application, `-NAME`. It ends the names of its files, units and programs.
+builder_suffix: ""
+
+# Whether the host builds several applications, which must not read each other's files.
+builder_is_shared: false

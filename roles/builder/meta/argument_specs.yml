@@ -6,6 +6,14 @@ argument_specs:
       - Only this host needs a package index. The others receive finished archives.
       - Uses the index in the host's pip configuration (/etc/pip.conf), or PyPI.
     options:
+      builder_is_shared:
+        type: bool
+        default: false
+        description: Whether the host builds several applications, which must not read each other's files.
+      builder_suffix:
+        type: str
+        default: ""
+        description: For an additional application, `-NAME`. It ends the names of its files, units and programs.
       builder_application:
         type: str
         required: true

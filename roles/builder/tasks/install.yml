@@ -29,7 +29,7 @@
         directory: true
         owner: "{{ builder_user }}"
         group: "{{ builder_user }}"
-        mode: "{{ '0750' if builder_shares_host else '0755' }}"
+        mode: "{{ '0750' if builder_shares_host or builder_is_shared else '0755' }}"
       - "{{ ['build-release'] | node_programs }}"
       - path: /usr/local/lib/bulkhead/conda-requirements.txt
         source: conda-requirements.txt

@@ -26,3 +26,6 @@ celery_open_files_max: 8192
 
 # A supplementary group for these services. None by default, because they need no key (ADR 7).
 celery_certificate_group: ""
+
+# For an additional application, `-NAME`. It ends the names of its files, units and programs.
+celery_suffix: ""

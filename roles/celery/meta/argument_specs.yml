@@ -9,6 +9,10 @@ argument_specs:
       - List role release before this one in a play.
       - Every worker host runs the scheduler. A lease in etcd decides which one is active.
     options:
+      celery_suffix:
+        type: str
+        default: ""
+        description: For an additional application, `-NAME`. It ends the names of its files, units and programs.
       celery_application:
         type: str
         required: true

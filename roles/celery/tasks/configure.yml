@@ -2,7 +2,7 @@
 - name: Write the settings, the schedules and the scheduler's unit
   bulkhead_files:
     files:
-      - path: /etc/bulkhead/release.d/celery.json
+      - path: /etc/bulkhead/release{{ celery_suffix }}.d/celery.json
         content: "{{ __celery_release_settings | to_nice_json(sort_keys=true) }}\n"
         mode: "0644"
       - path: /etc/{{ celery_application }}/schedules.json

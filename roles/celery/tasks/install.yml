@@ -3,4 +3,4 @@
 - name: Install the worker
   bulkhead_files:
     files:
-      - "{{ ['queue_worker.py'] | node_programs }}"
+      - "{{ ['queue_worker.py'] | node_programs(celery_suffix) }}"

@@ -9,6 +9,6 @@ __dns_failover_settings:
   peers: "{{ dns_failover_hosts | list | node_servers(hostvars) | items2dict(key_name='name', value_name='address') }}"
   port: "{{ dns_failover_port }}"
   addresses: "{{ dns_failover_hosts }}"
-  names: "{{ (dns_failover_names or public_names) | map('lower') }}"
+  names: "{{ (dns_failover_names or all_public_names | default(public_names)) | map('lower') }}"
   health_path: "{{ haproxy_health_path }}"
   secrets: "{{ dns_failover_secrets }}"

@@ -16,3 +16,6 @@ exporters_pki_group: bulkhead-pki
 
 # The only collector that needs no settings. group_vars/all/metrics.yml derives the others from the host's tiers.
 exporters_collectors: {certificates: {}}
+
+# For an additional application, `-NAME`. It ends the names of its files, units and programs.
+exporters_suffix: ""

@@ -12,7 +12,7 @@
 
 - name: Restart bulkhead-metrics
   ansible.builtin.systemd_service:
-    name: bulkhead-metrics.service
+    name: bulkhead-metrics{{ exporters_suffix }}.service
     state: restarted
     daemon_reload: true
   when: not ansible_check_mode

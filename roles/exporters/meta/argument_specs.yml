@@ -9,6 +9,10 @@ argument_specs:
       - Removes the exporters that the host no longer needs, and Prometheus from a former monitor. It does not touch
         packages that it has not configured.
     options:
+      exporters_suffix:
+        type: str
+        default: ""
+        description: For an additional application, `-NAME`. It ends the names of its files, units and programs.
       exporters_monitors:
         type: list
         elements: dict

@@ -9,13 +9,13 @@
 - name: Write bulkhead-metrics and its settings
   bulkhead_files:
     files:
-      - "{{ {'metrics': 'Restart bulkhead-metrics'} | node_programs }}"
-      - path: "{{ __exporters_directory }}/collectors.json"
+      - "{{ {'metrics': 'Restart bulkhead-metrics'} | node_programs(exporters_suffix) }}"
+      - path: "{{ __exporters_directory }}/collectors{{ exporters_suffix }}.json"
         content: "{{ exporters_collectors | to_nice_json }}\n"
         mode: "0600"
         secret: true
         notify: Restart bulkhead-metrics
-      - path: /etc/systemd/system/bulkhead-metrics.service
+      - path: /etc/systemd/system/bulkhead-metrics{{ exporters_suffix }}.service
         template: bulkhead-metrics.service.j2
         mode: "0644"
         notify: Restart bulkhead-metrics
@@ -23,7 +23,7 @@
 
 - name: Start bulkhead-metrics
   bulkhead_service:
-    name: bulkhead-metrics.service
+    name: bulkhead-metrics{{ exporters_suffix }}.service
     state: started
     enabled: true
   when: not (ansible_check_mode and __exporters_metrics_files is changed)

@@ -8,7 +8,8 @@ __firewall_drop_in: /etc/systemd/system/nftables.service.d/bulkhead-firewall.con
 __firewall_ssh_ports: >-
   {{ __firewall_host.stdout | regex_findall('(?m)^(?:listenaddress |Listen=)\S*:(\d+)\b') | map('int') | list }}
 
-__firewall_pools: "{{ (application | described).pools.values() | list }}"
+__firewall_pools: >-
+  {{ all_applications | map(attribute='pools') | map('dict2items') | flatten | map(attribute='value') }}
 __firewall_current_ports: "{{ __firewall_pools | map(attribute='port') | list }}"
 __firewall_saved_ports: >-
   {{ (__firewall_host.stdout | regex_findall('(?m)^# pools:(.*)') | join).split() | map('int') | list }}

@@ -24,3 +24,6 @@ garage_package_sha256: 57da8bd12c48db813a0874949e30238f90bcf53194957f5cee1d37f86
 # Directory of the host's key and certificates, and the group that can read the key (role pki).
 garage_pki_directory: /etc/bulkhead/pki
 garage_pki_group: bulkhead-pki
+
+# For an additional application, `-NAME`. It ends the names of its files, units and programs.
+garage_suffix: ""

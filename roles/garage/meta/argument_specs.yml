@@ -8,6 +8,10 @@ argument_specs:
         refuses uploads before the disks are full.
       - Changed settings restart one member at a time. A new cluster password restarts all at once.
     options:
+      garage_suffix:
+        type: str
+        default: ""
+        description: For an additional application, `-NAME`. It ends the names of its files, units and programs.
       garage_members:
         type: list
         elements: dict

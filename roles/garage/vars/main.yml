@@ -1,5 +1,5 @@
 ---
-__garage_member_program: /usr/local/lib/bulkhead/garage-member
+__garage_member_program: /usr/local/lib/bulkhead/garage-member{{ garage_suffix }}
 __garage_home: /opt/garage-{{ garage_package_sha256[:12] }}
 
 # A dry run on a new host: no service exists yet.

@@ -51,3 +51,6 @@ gunicorn_ca_file: /etc/bulkhead/pki/ca.crt
 
 # Group that can read the key. Only the request queue is in it, not the application.
 gunicorn_certificate_group: bulkhead-pki
+
+# For an additional application, `-NAME`. It ends the names of its files, units and programs.
+gunicorn_suffix: ""

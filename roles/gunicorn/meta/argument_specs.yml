@@ -9,6 +9,10 @@ argument_specs:
         clients. HAProxy (request-queue.service) passes on as many requests as there are threads.
       - The role does not install releases. `bulkhead deploy` does. The role keeps the current release running.
     options:
+      gunicorn_suffix:
+        type: str
+        default: ""
+        description: For an additional application, `-NAME`. It ends the names of its files, units and programs.
       gunicorn_application:
         type: str
         required: true

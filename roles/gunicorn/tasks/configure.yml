@@ -12,42 +12,43 @@
 - name: Register the pools with the release program, and configure the request buffer and queue
   bulkhead_files:
     files:
-      - path: /etc/bulkhead/release.d/gunicorn.json
+      - path: /etc/bulkhead/release{{ gunicorn_suffix }}.d/gunicorn.json
         content: "{{ __gunicorn_release_settings | to_nice_json(sort_keys=true) }}\n"
         mode: "0644"
       - path: /etc/{{ gunicorn_application }}/gunicorn
         directory: true
         group: "{{ gunicorn_application }}"
         mode: "0750"
-      - path: /etc/bulkhead/requests
+      - path: /etc/bulkhead/requests{{ gunicorn_suffix }}
         directory: true
         mode: "0755"
-      - path: /etc/bulkhead/requests/nginx.conf
+      - path: /etc/bulkhead/requests{{ gunicorn_suffix }}/nginx.conf
         template: request-buffer.conf.j2
         mode: "0644"
         notify: Reload the request buffer
-      - path: /etc/bulkhead/requests/haproxy.cfg
+      - path: /etc/bulkhead/requests{{ gunicorn_suffix }}/haproxy.cfg
         template: request-queue.cfg.j2
         mode: "0644"
         validate: haproxy -c -f %s
         notify: Reload the request queue
-      - path: /etc/systemd/system/request-buffer.service
+      - path: /etc/systemd/system/request-buffer{{ gunicorn_suffix }}.service
         template: request-buffer.service.j2
         mode: "0644"
         notify: Reload systemd
-      - path: /etc/systemd/system/request-queue.service
+      - path: /etc/systemd/system/request-queue{{ gunicorn_suffix }}.service
         template: request-queue.service.j2
         mode: "0644"
         notify: Reload systemd
+  register: __gunicorn_front_files
 
 - name: Configure the static and media file services
   bulkhead_files:
     files:
-      - path: /etc/bulkhead/requests/{{ files.name }}.conf
+      - path: /etc/bulkhead/requests{{ gunicorn_suffix }}/{{ files.name }}.conf
         template: request-files.conf.j2
         mode: "0644"
         notify: Reload the services for files
-      - path: /etc/systemd/system/request-{{ files.name }}.service
+      - path: /etc/systemd/system/request-{{ files.name }}{{ gunicorn_suffix }}.service
         template: request-files.service.j2
         mode: "0644"
         notify: Reload systemd

@@ -18,3 +18,14 @@
     name: [nginx, haproxy]
     policy_rc_d: 101
   register: __gunicorn_install
+
+# With a shared user, a link among one application's static files could expose the requests of another.
+- name: Create the user of an additional application's nginx
+  ansible.builtin.user:
+    name: "{{ gunicorn_application }}-www"
+    group: www-data
+    system: true
+    home: /nonexistent
+    create_home: false
+    shell: /usr/sbin/nologin
+  when: gunicorn_suffix | length > 0

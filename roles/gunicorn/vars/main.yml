@@ -9,8 +9,8 @@ __gunicorn_release_settings:
 
 # Services in front of the pools, in start order.
 __gunicorn_front: >-
-  {{ ['request-buffer.service', 'request-queue.service']
-     + (['request-'] | product(__gunicorn_files | map(attribute='name'), ['.service']) | map('join') | list) }}
+  {{ ['request-'] | product(['buffer', 'queue'] + __gunicorn_files | map(attribute='name') | list,
+                            [gunicorn_suffix ~ '.service']) | map('join') | list }}
 
 # What nginx serves without the application.
 __gunicorn_files: >-
@@ -36,7 +36,9 @@ __gunicorn_stored_sizes: [4, 16, 64, 256, 1024, 4096, 16384, 65536]
 __gunicorn_disk_megabytes: "{{ __gunicorn_disk.stdout_lines[1] | int }}"
 __gunicorn_stored_max_megabytes: "{{ gunicorn_stored_max_megabytes or __gunicorn_disk_megabytes // 4 }}"
 
-# A dry run on a new host: no service exists yet.
-__gunicorn_bare: "{{ ansible_check_mode and __gunicorn_install is changed }}"
+# A dry run on a new host, or for a new application: no service exists yet.
+__gunicorn_bare: >-
+  {{ ansible_check_mode and (__gunicorn_install is changed
+                             or '/etc/bulkhead/requests' ~ gunicorn_suffix in __gunicorn_front_files.changed_paths) }}
 
 __gunicorn_syntax_check: /usr/bin/python3 -c "import ast, sys; ast.parse(open(sys.argv[1]).read())" %s

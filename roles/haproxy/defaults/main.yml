@@ -150,3 +150,9 @@ haproxy_directory: /etc/haproxy
 # The login for the statistics page and metrics. After a rotation, monitoring needs the previous ones for a while.
 haproxy_stats_user: operator
 haproxy_stats_previous_logins: []
+
+# Passwords for the logins of haproxy_sites, by suffix.
+haproxy_site_passwords: {}
+
+# Additional applications, with the fields in templates/haproxy/sites.j2.
+haproxy_sites: []

@@ -10,6 +10,16 @@ argument_specs:
         Drain marks and kill switches belong to operations. They survive reloads, restarts and the failure of a load
         balancer, and this role never changes them.
     options:
+      haproxy_sites:
+        type: list
+        elements: dict
+        default: []
+        description: Additional applications, with the fields in templates/haproxy/sites.j2.
+      haproxy_site_passwords:
+        type: dict
+        no_log: true
+        default: {}
+        description: Passwords for the logins of haproxy_sites, by suffix.
       haproxy_node_name:
         type: str
         required: true

@@ -1,4 +1,23 @@
 ---
+- name: Write the programs and the maintenance page of each additional application
+  bulkhead_files:
+    files:
+      - path: "{{ haproxy_directory }}/maps"
+        directory: true
+        mode: "0755"
+      - "{{ ['haproxy-marks', 'haproxy-maintenance'] | node_programs(item.suffix) }}"
+      - path: "{{ haproxy_directory }}/maps/maintenance{{ item.suffix }}.map"
+        content: ""
+        keep: true
+        mode: "0644"
+      - path: "{{ haproxy_directory }}/maintenance{{ item.suffix }}.html"
+        content: "{{ item.maintenance_file | project_page if item.maintenance_file else '' }}"
+        mode: "0644"
+        notify: Reload haproxy
+  loop: "{{ haproxy_sites }}"
+  loop_control:
+    label: "{{ item.suffix[1:] }}"
+
 # If HAProxy rejects the new configuration, none of these files changes, and the running process is not affected.
 - name: Write programs, units, maps, certificates and the configuration
   bulkhead_files:

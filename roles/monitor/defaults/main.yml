@@ -32,3 +32,9 @@ monitor_address: "{{ node_address }}"
 # Directory of the host's key and certificates, and the group that can read the key (role pki).
 monitor_pki_directory: /etc/bulkhead/pki
 monitor_pki_group: bulkhead-pki
+
+# Names of the additional applications, which prefix those of their queues.
+monitor_applications: []
+
+# Names of removed applications, whose queues raise no alerts.
+monitor_removed_applications: []

@@ -7,6 +7,16 @@ argument_specs:
         notification is sent once.
       - Both programs use TLS, and accept only the certificates of the monitors.
     options:
+      monitor_removed_applications:
+        type: list
+        elements: str
+        default: []
+        description: Names of removed applications, whose queues raise no alerts.
+      monitor_applications:
+        type: list
+        elements: str
+        default: []
+        description: Names of the additional applications, which prefix those of their queues.
       monitor_environment:
         type: str
         required: true

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
 
+PER_APPLICATION = ("bulkhead-metrics", "request-queue", "valkey-server", "valkey-watch")
 PATRONI_SETTINGS = Path("/etc/patroni/config.yml")
 PATRONI_SECONDS = 60
 # rabbitmqctl connects over TLS, so it rejects a broker whose certificate has expired. Erlang notices changed
@@ -79,8 +80,8 @@ class Services:
     def restart(self, unit: str) -> None:
         self.run("systemctl", "restart", "--no-block", unit)
 
-    def reload_valkey(self, _unit: str) -> None:
-        program = "/usr/local/lib/bulkhead/valkey-member"
+    def reload_valkey(self, unit: str) -> None:
+        program = "/usr/local/lib/bulkhead/" + unit.replace("-server", "-member", 1).replace("@", "-")
         self.run(program, "call", "CONFIG", "SET", "tls-cert-file", str(self.certificate))
 
     def reload_patroni(self, unit: str) -> None:
@@ -126,7 +127,12 @@ def main() -> None:
     )
     services = Services(module)
     running = services.running()
-    actions = {unit: action for unit, action in services.actions().items() if unit in running}
+    actions = {
+        unit: action
+        for name, action in services.actions().items()
+        for unit in sorted(running)
+        if unit == name or (name in PER_APPLICATION and unit.startswith((f"{name}-", f"{name}@")))
+    }
     if module.check_mode:
         module.exit_json(changed=True, units=list(actions))
     complete = True

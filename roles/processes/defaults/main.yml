@@ -20,3 +20,6 @@ processes_open_files_max: 8192
 
 # A supplementary group for these services. None by default, because they need no key (ADR 7).
 processes_certificate_group: ""
+
+# For an additional application, `-NAME`. It ends the names of its files, units and programs.
+processes_suffix: ""

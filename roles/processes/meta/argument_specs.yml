@@ -10,6 +10,10 @@ argument_specs:
       - List role release before this one in a play. The application's settings must have ETCD_ADDRESSES, ETCD_USER,
         ETCD_PASSWORD, ETCD_PREFIX and ETCD_CA_FILE.
     options:
+      processes_suffix:
+        type: str
+        default: ""
+        description: For an additional application, `-NAME`. It ends the names of its files, units and programs.
       processes_application:
         type: str
         required: true

@@ -2,12 +2,12 @@
 - name: Write the programs and their settings
   bulkhead_files:
     files:
-      - "{{ ['process', 'timer'] | node_programs }}"
-      - path: /etc/bulkhead/release.d/processes.json
+      - "{{ ['process', 'timer'] | node_programs(processes_suffix) }}"
+      - path: /etc/bulkhead/release{{ processes_suffix }}.d/processes.json
         content: "{{ __processes_services | to_nice_json(sort_keys=true) }}\n"
         mode: "0644"
         notify: application settings changed
-      - path: /etc/bulkhead/release.d/timers.json
+      - path: /etc/bulkhead/release{{ processes_suffix }}.d/timers.json
         content: "{{ __processes_timers | to_nice_json(sort_keys=true) }}\n"
         mode: "0644"
 

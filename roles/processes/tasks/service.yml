@@ -3,7 +3,7 @@
 # release, and no command runs.
 - name: Keep commands and timers running
   ansible.builtin.command:
-    cmd: /usr/local/lib/bulkhead/release ensure
+    cmd: /usr/local/lib/bulkhead/release{{ processes_suffix }} ensure
   register: __processes_ensured
   changed_when: __processes_ensured.stdout_lines | last == 'changed'
   tags: covered

@@ -54,3 +54,6 @@ release_hosts: []
 
 # Next to the port for release archives.
 release_catch_up_port: 8435
+
+# For an additional application, `-NAME`. It ends the names of its files, units and programs.
+release_suffix: ""

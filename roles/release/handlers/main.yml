@@ -11,7 +11,7 @@
 
 - name: Restart bulkhead-catch-up
   ansible.builtin.systemd_service:
-    name: bulkhead-catch-up.service
+    name: bulkhead-catch-up{{ release_suffix }}.service
     state: "{{ 'restarted' if release_hosts | length > 1 else 'stopped' }}"
     enabled: "{{ release_hosts | length > 1 }}"
     daemon_reload: true
@@ -19,16 +19,16 @@
 
 - name: Restart the sockets
   ansible.builtin.command:
-    cmd: /usr/local/lib/bulkhead/release restart
-    removes: /usr/local/lib/bulkhead/release   # missing if the first run failed early
+    cmd: /usr/local/lib/bulkhead/release{{ release_suffix }} restart
+    removes: /usr/local/lib/bulkhead/release{{ release_suffix }}   # missing if the first run failed early
   throttle: 1
   register: __release_restarted
   changed_when: "'restarted' in __release_restarted.stdout"
 
 - name: Reload the application
   ansible.builtin.command:
-    cmd: /usr/local/lib/bulkhead/release reload
-    removes: /usr/local/lib/bulkhead/release   # missing if the first run failed early
+    cmd: /usr/local/lib/bulkhead/release{{ release_suffix }} reload
+    removes: /usr/local/lib/bulkhead/release{{ release_suffix }}   # missing if the first run failed early
   throttle: 1
   listen:
     - node certificate changed

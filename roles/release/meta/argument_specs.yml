@@ -7,6 +7,10 @@ argument_specs:
         register their services with the program.
       - The role does not install releases. `bulkhead deploy` does.
     options:
+      release_suffix:
+        type: str
+        default: ""
+        description: For an additional application, `-NAME`. It ends the names of its files, units and programs.
       release_application:
         type: str
         required: true

@@ -3,7 +3,7 @@
   bulkhead_files:
     files:
       - path:
-          - /etc/bulkhead/release.d
+          - /etc/bulkhead/release{{ release_suffix }}.d
           - /etc/systemd/system/{{ release_application }}-.service.d
         directory: true
         mode: "0755"
@@ -13,17 +13,17 @@
         directory: true
         group: "{{ release_application }}"
         mode: "0750"
-      - "{{ {'release': [], 'catch-up': 'Restart bulkhead-catch-up'} | node_programs }}"
-      - path: /etc/bulkhead/release-peers.json
+      - "{{ {'release': [], 'catch-up': 'Restart bulkhead-catch-up'} | node_programs(release_suffix) }}"
+      - path: /etc/bulkhead/release-peers{{ release_suffix }}.json
         content: "{{ __release_peer_group | to_nice_json }}\n"
         mode: "0644"
         notify: Restart bulkhead-catch-up
-      - path: /etc/systemd/system/bulkhead-catch-up.service
+      - path: /etc/systemd/system/bulkhead-catch-up{{ release_suffix }}.service
         template: bulkhead-catch-up.service.j2
         mode: "0644"
         notify: Restart bulkhead-catch-up
       # Settings of the release program.
-      - path: /etc/bulkhead/release.json
+      - path: /etc/bulkhead/release{{ release_suffix }}.json
         content: "{{ __release_settings | to_nice_json(sort_keys=true) }}\n"
         mode: "0644"
       # It has etcd's password. systemd reads it as root, for the units that name it.
@@ -73,7 +73,7 @@
 # The files are derived from those above, whose changes are reported there.
 - name: Write the environment of each release
   ansible.builtin.command:
-    cmd: /usr/local/lib/bulkhead/release settings
+    cmd: /usr/local/lib/bulkhead/release{{ release_suffix }} settings
   changed_when: false # derived, see above
   tags: covered
 
@@ -89,5 +89,5 @@
 - name: Let later converges check the releases and the writable directories
   bulkhead_check:
     succeeds: >-
-      /usr/local/lib/bulkhead/release verify
+      /usr/local/lib/bulkhead/release{{ release_suffix }} verify
       {% for path in __release_created_paths %} && test -d {{ path | quote }}{% endfor %}

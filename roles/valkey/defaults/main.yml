@@ -33,3 +33,6 @@ valkey_pki_group: bulkhead-pki
 
 # Maximum time for a start, including a full sync from the primary, before the run fails.
 valkey_wait_seconds: 180
+
+# For an additional application, `-NAME`. It ends the names of its files, units and programs.
+valkey_suffix: ""

@@ -1,7 +1,7 @@
 ---
 - name: Restart valkey-watch
   ansible.builtin.systemd_service:
-    name: valkey-watch.service
+    name: valkey-watch{{ valkey_suffix }}.service
     state: restarted
     daemon_reload: true
   when: not ansible_check_mode and __valkey_watch_start | default({}) is not changed

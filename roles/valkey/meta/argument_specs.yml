@@ -11,6 +11,10 @@ argument_specs:
       - Changed settings restart one member at a time, the primary last. New passwords of applications and new
         certificates need no restart.
     options:
+      valkey_suffix:
+        type: str
+        default: ""
+        description: For an additional application, `-NAME`. It ends the names of its files, units and programs.
       valkey_members:
         type: list
         elements: dict

@@ -5,25 +5,31 @@
 - name: Write programs, units and settings
   bulkhead_files:
     files:
-      - path: /etc/systemd/system/valkey-server.service.d
+      - path: /var/lib/valkey/data{{ valkey_suffix }}
+        directory: true
+        owner: valkey
+        group: valkey
+        mode: "0750"
+        when: "{{ valkey_suffix | length > 0 }}"
+      - path: /etc/systemd/system/valkey-server{{ valkey_suffix | replace('-', '@') }}.service.d
         directory: true
         mode: "0755"
-      - path: /etc/systemd/system/valkey-server.service.d/bulkhead.conf
+      - path: /etc/systemd/system/valkey-server{{ valkey_suffix | replace('-', '@') }}.service.d/bulkhead.conf
         template: valkey-server.service.j2
         mode: "0644"
         notify: Restart Valkey's members
-      - "{{ {'valkey-member': 'Restart valkey-watch'} | node_programs }}"
-      - path: /etc/systemd/system/valkey-watch.service
+      - "{{ {'valkey-member': 'Restart valkey-watch'} | node_programs(valkey_suffix) }}"
+      - path: /etc/systemd/system/valkey-watch{{ valkey_suffix }}.service
         template: valkey-watch.service.j2
         mode: "0644"
         notify: Restart valkey-watch
-      - path: /etc/valkey/member.json
+      - path: /etc/valkey/member{{ valkey_suffix }}.json
         content: "{{ __valkey_member | to_nice_json }}\n"
         group: valkey
         mode: "0640"
         secret: true
         notify: Restart valkey-watch
-      - path: /etc/valkey/valkey.conf
+      - path: /etc/valkey/valkey{{ valkey_suffix }}.conf
         template: valkey.conf.j2
         group: valkey
         mode: "0640"

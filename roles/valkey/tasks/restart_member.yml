@@ -6,11 +6,12 @@
     - name: Switch over to an up-to-date replica
       bulkhead_hand_over:
         tier: caches
+        suffix: "{{ valkey_suffix }}"
       when: valkey_members | length > 1
 
     - name: Restart Valkey
       ansible.builtin.systemd_service:
-        name: valkey-server.service
+        name: valkey-server{{ valkey_suffix | replace('-', '@') }}.service
         state: restarted
         daemon_reload: true
 

@@ -1,7 +1,7 @@
 ---
 - name: Start valkey-watch, which manages the member's role
   bulkhead_service:
-    name: valkey-watch.service
+    name: valkey-watch{{ valkey_suffix }}.service
     enabled: true
     state: started
     daemon_reload: "{{ __valkey_files.changed_paths | select('match', '/etc/systemd/') | length > 0 }}"
@@ -10,7 +10,7 @@
 
 - name: Start Valkey
   bulkhead_service:
-    name: valkey-server.service
+    name: valkey-server{{ valkey_suffix | replace('-', '@') }}.service
     enabled: true
     state: started
   when: not __valkey_bare

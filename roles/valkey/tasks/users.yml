@@ -1,7 +1,7 @@
 ---
 - name: Read the current users
   ansible.builtin.slurp:
-    path: /etc/valkey/users.acl
+    path: /etc/valkey/users{{ valkey_suffix }}.acl
   register: __valkey_last_users
   failed_when: false # a new member has none
   no_log: true
@@ -9,7 +9,7 @@
 - name: Write the users
   bulkhead_files:
     files:
-      - path: /etc/valkey/users.acl
+      - path: /etc/valkey/users{{ valkey_suffix }}.acl
         template: users.acl.j2
         group: valkey
         mode: "0640"
@@ -21,7 +21,7 @@
 - name: Load the users
   ansible.builtin.command: # noqa: no-handler
     argv: ["{{ __valkey_member_program }}", call, ACL, LOAD]
-    removes: /etc/valkey/member.json
+    removes: /etc/valkey/member{{ valkey_suffix }}.json
   when: __valkey_users_file is changed
   register: __valkey_load
   changed_when: __valkey_load.rc == 0

@@ -1,8 +1,8 @@
 ---
-__valkey_member_program: /usr/local/lib/bulkhead/valkey-member
+__valkey_member_program: /usr/local/lib/bulkhead/valkey-member{{ valkey_suffix }}
 
 # On the loopback only.
-__valkey_nobody_port: 6378
+__valkey_nobody_port: "{{ valkey_port - 100 if valkey_suffix else 6378 }}"
 
 # A dry run on a new host: no service exists yet.
 __valkey_bare: "{{ ansible_check_mode and __valkey_install is changed }}"
@@ -26,5 +26,5 @@ __valkey_member:
     ETCD_ADDRESSES: "{{ valkey_etcd_addresses | map('regex_replace', '$', ':2379') | join(',') }}"
     ETCD_USER: "{{ valkey_etcd_user }}"
     ETCD_PASSWORD: "{{ valkey_etcd_password }}"
-    ETCD_PREFIX: /cache/
+    ETCD_PREFIX: /cache{{ valkey_suffix | replace('-', '/') }}/
     ETCD_CA_FILE: "{{ valkey_pki_directory }}/ca.crt"

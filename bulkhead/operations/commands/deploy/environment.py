@@ -32,7 +32,7 @@ def of_hosts(inventory: Inventory, hosts: Sequence[Host], *, only_secrets: bool)
         name for name in names if any(first_template(host_values[name]) for host_values in variables.values())
     ]:
         empty = {host: _empty(host_values[SECRETS]) for host, host_values in variables.items()}
-        for host, values in evaluated(list(variables), templates).items():
+        for host, values in evaluated(list(variables), templates, inventory.suffix[1:]).items():
             if isinstance(secrets := values.get(SECRETS), dict):
                 # A lookup that finds nothing on the controller must not erase the host's secret.
                 values[SECRETS] = {
@@ -78,9 +78,10 @@ def _require_valid(inventory: Inventory, host: str, variables: Mapping[str, Any]
         )
 
 
-def evaluated(hosts: Sequence[str], names: Sequence[str]) -> dict[str, dict[str, Any]]:
+def evaluated(hosts: Sequence[str], names: Sequence[str], additional: str = "") -> dict[str, dict[str, Any]]:
     """Evaluates the variables with Ansible, which contacts no host and logs nothing."""
-    values = ", ".join(f"'{name}': {name}" for name in names)
+    expression = f"query('per_application', '{{}}', only='{additional}')[0]" if additional else "{}"
+    values = ", ".join(f"'{name}': {expression.format(name)}" for name in names)
     message = f"<{{{{ [inventory_hostname, {{{values}}}] | to_json | b64encode }}}}>"
     command = [str(Path(sys.executable).with_name("ansible")), ",".join(hosts), "--module-name=debug"]
     quiet = {"ANSIBLE_LOG_PATH": os.devnull, "ANSIBLE_LOAD_CALLBACK_PLUGINS": "0", "ANSIBLE_NO_LOG": "0"}

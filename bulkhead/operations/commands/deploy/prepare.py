@@ -78,6 +78,7 @@ class Preparation:
             repairs=self.plan.operation == ROLLBACK or self.resumed,
             marked=frozenset(host for host, _ in self.plan.own),
             application=self.application.name,
+            suffix=self.application.suffix,
             on=lambda host, command: f"{ssh_command(self.inventory.host(host))} {command}",
         )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.config.application import Application
+from bulkhead.config.applications import qualified
 from bulkhead.config.background import needs_workers
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import SettingsError
@@ -13,41 +13,40 @@ from bulkhead.operations.commands.drain import server, worker
 from bulkhead.operations.commands.drain.request import DrainRequest, command_line
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.app_servers.drain import RealPools
-from bulkhead.operations.tiers.app_servers.pools import ServerPool, pools_of
+from bulkhead.operations.tiers.app_servers.pools import ServerPool, all_pools
 from bulkhead.operations.tiers.workers.cluster import RealWorkerCluster
 
 
 def drain(inventory: Inventory, connections: Connections, request: DrainRequest) -> None:
-    operation, application, pools = _prepared("drain", inventory, request)
+    operation, pools = _prepared("drain", inventory, request)
     with operation.locked(connections, without=request.without_lock, may_go_without=True) as actions:
         # Pools first: a host in both groups keeps running jobs while its sessions finish.
         if _is_server(inventory, request):
-            cluster = RealPools(inventory, connections, actions, application)
+            cluster = RealPools(inventory, connections, actions)
             server.drain(operation, cluster, request, pools)
-        if _is_worker(inventory, request):
-            workers = RealWorkerCluster(inventory, connections, actions)
+        for own in _with_workers(inventory, request):
+            workers = RealWorkerCluster(own, connections, actions)
             worker.run_drain(
-                inventory, workers, request.host, last=request.last, yes=request.yes, dry_run=request.dry_run
+                own, workers, request.host, last=request.last, yes=request.yes, dry_run=request.dry_run
             )
 
 
 def undrain(inventory: Inventory, connections: Connections, request: DrainRequest) -> None:
-    operation, application, pools = _prepared("undrain", inventory, request)
+    operation, pools = _prepared("undrain", inventory, request)
     with operation.locked(connections, without=request.without_lock, may_go_without=True) as actions:
-        if _is_worker(inventory, request):
-            workers = RealWorkerCluster(inventory, connections, actions)
-            worker.run_undrain(inventory, workers, request.host, yes=request.yes, dry_run=request.dry_run)
+        for own in _with_workers(inventory, request):
+            workers = RealWorkerCluster(own, connections, actions)
+            worker.run_undrain(own, workers, request.host, yes=request.yes, dry_run=request.dry_run)
         if _is_server(inventory, request):
-            cluster = RealPools(inventory, connections, actions, application)
+            cluster = RealPools(inventory, connections, actions)
             server.undrain(operation, cluster, request, pools)
 
 
 def _prepared(
     kind: str, inventory: Inventory, request: DrainRequest
-) -> tuple[Operation, Application, Sequence[ServerPool]]:
+) -> tuple[Operation, Sequence[ServerPool]]:
     """Raises SettingsError if the host or the pool does not exist."""
-    application = inventory.checked_application()
-    if not _is_server(inventory, request) and not _is_worker(inventory, request):
+    if not _is_server(inventory, request) and not _with_workers(inventory, request):
         groups = ["app_servers"] if request.pool else ["app_servers", "workers"]
         known = dict.fromkeys(host.name for group in groups for host in inventory.hosts(group))
         raise SettingsError(
@@ -55,24 +54,25 @@ def _prepared(
             + (", so it is in no pool." if request.pool else " or worker host in this inventory."),
             hint=f"Hosts that can be drained: {', '.join(known) or 'none'}.",
         )
-    pools = chosen(pools_of(application), request.pool)
+    pools = chosen(all_pools(inventory), request.pool, inventory.suffix)
     name = command_line(kind, request).removeprefix("bulkhead ")
-    return Operation(inventory, name, request.yes, request.dry_run, kind=kind), application, pools
+    return Operation(inventory, name, request.yes, request.dry_run, kind=kind), pools
 
 
 def _is_server(inventory: Inventory, request: DrainRequest) -> bool:
     return request.host in [host.name for host in inventory.hosts("app_servers")]
 
 
-def _is_worker(inventory: Inventory, request: DrainRequest) -> bool:
-    """Whether the request covers the host's workers. It does not if it names a pool."""
+def _with_workers(inventory: Inventory, request: DrainRequest) -> list[Inventory]:
+    """The applications whose workers on the host the request covers. None if it names a pool."""
     workers = [host.name for host in inventory.hosts("workers")]
-    return request.host in workers and needs_workers(inventory.application) and request.pool is None
+    covered = inventory.per_application if request.host in workers and request.pool is None else []
+    return [own for own in covered if needs_workers(own.application)]
 
 
-def chosen(pools: Sequence[ServerPool], name: str | None) -> Sequence[ServerPool]:
+def chosen(pools: Sequence[ServerPool], name: str | None, suffix: str = "") -> Sequence[ServerPool]:
     """The named pool, or all of them."""
-    matching = [pool for pool in pools if name in (None, pool.name)]
+    matching = [pool for pool in pools if name is None or pool.name in (name, qualified(name, suffix))]
     if not matching:
         raise SettingsError(
             f"The application has no pool {name!r}.",

@@ -5,11 +5,12 @@ This is not a deploy: it runs no migration, and does not change the release hist
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 
 from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.config.background import needs_workers
-from bulkhead.config.inventory import store_of
+from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
 from bulkhead.operations.releases.manifest import Release
@@ -21,12 +22,32 @@ from bulkhead.operations.skeleton.survey import Survey
 from bulkhead.operations.tiers.application import facts
 from bulkhead.operations.tiers.application.cluster import RealDeployCluster
 from bulkhead.operations.tiers.application.hosts import Target
+from bulkhead.status.facts import probe_hosts
 
 
 def receivers(survey: Survey, names: Sequence[str]) -> list[str]:
     """The hosts among `names` that run the application."""
     workers = survey.names("workers") if needs_workers(survey.inventory.application) else []
     return [name for name in names if name in (*survey.names("app_servers"), *workers)]
+
+
+@dataclass(frozen=True)
+class Delivery:
+    inventory: Inventory  # of one application
+    release: Release | None
+    hosts: list[str]
+
+
+def deliveries(survey: Survey, connections: Connections, joining: Sequence[str]) -> Iterator[Delivery]:
+    """One for each application that runs on some of the joining hosts."""
+    reachable = [name for name, node in survey.nodes.items() if node.unreachable is None]
+    for inventory in survey.inventory.per_application:
+        own = replace(survey, inventory=inventory)
+        if hosts := receivers(own, joining):
+            if inventory.suffix:  # the survey has the first application's releases
+                nodes = probe_hosts(inventory, connections, [*map(inventory.host, reachable)], patient=True)
+                own = replace(own, nodes=nodes)
+            yield Delivery(inventory, live(own, connections, hosts), hosts)
 
 
 def live(survey: Survey, connections: Connections, joining: Sequence[str]) -> Release | None:
@@ -59,9 +80,9 @@ def live(survey: Survey, connections: Connections, joining: Sequence[str]) -> Re
         raise
 
 
-def install(peers: Peers, release: Release, name: str) -> None:
+def install(peers: Peers, release: Release, name: str, inventory: Inventory | None = None) -> None:
     """The host fails the load balancers' health checks until the release has started."""
-    inventory = peers.inventory
+    inventory = inventory or peers.inventory
     application = inventory.checked_application()
     cluster = RealDeployCluster(inventory, peers.connections, peers.actions, application, release)
     listing = facts.listing(peers.connections, inventory.host(name))

@@ -17,6 +17,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import JOINED, RETIRED
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import poll_until
+from bulkhead.config.applications import qualified
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, SettingsError
@@ -147,8 +148,7 @@ class Change:
         self._survey, self._plan = survey, plan
         self._inventory = survey.inventory
         self._memberships = memberships_of(survey)
-        self._receivers = release.receivers(survey, plan.join)
-        self._release = release.live(survey, connections, self._receivers) if self._receivers else None
+        self._deliveries = list(release.deliveries(survey, connections, plan.join))
         # Only addresses that respond now have to respond afterwards.
         is_balancer_leaving = not plan.tiers or "load_balancers" in plan.tiers
         self._closing = [
@@ -215,7 +215,7 @@ class Change:
         lines += dict.fromkeys(
             line for name in plan.join for tier in self._tiers_of(name) for line in tier.after_join(name)
         )
-        if self._receivers and self._release is None:
+        if any(delivery.release is None for delivery in self._deliveries):
             lines.append("No release is live yet. Deploy one: bulkhead deploy")
         if plan.skipped:
             lines.append(f"When {listed(plan.skipped)} is back, update its allow-lists: bulkhead converge")
@@ -321,10 +321,11 @@ class Change:
         steps.append(Step("", "converge all hosts, which updates their allow-lists", converge_all))
         peers = Peers(without(self._inventory, plan.skipped), self._connections, self._actions)
         services = services_of(peers.inventory, peers.connections, peers.actions)
-        if self._release:
+        for delivery in self._deliveries:
             steps += [
-                Step(name, f"install release {self._release.id}", partial(self._install, peers))
-                for name in self._receivers
+                Step(name, f"install release {delivery.release.id}", partial(self._install, peers, delivery))
+                for name in delivery.hosts
+                if delivery.release
             ]
         for name in plan.join:
             title = f"enter service as {listed(tier.tier.title for tier in self._tiers_of(name))}"
@@ -345,9 +346,14 @@ class Change:
         command = f"mkdir -p /var/lib/bulkhead && {command}"
         self._actions.run(self._inventory.host(name), command, timeout_seconds=COMMAND_SECONDS)
 
-    def _install(self, peers: Peers, report: Report) -> None:
-        assert self._release is not None
-        release.install(peers, self._release, report.host)
+    def _install(self, peers: Peers, delivery: release.Delivery, report: Report) -> None:
+        assert delivery.release is not None
+        release.install(
+            peers,
+            delivery.release,
+            report.host,
+            peers.inventory.for_application(delivery.inventory.application_name),
+        )
 
     def _enter(self, peers: Peers, services: Sequence[Service], report: Report) -> None:
         name = report.host
@@ -355,11 +361,12 @@ class Change:
             tier.join(peers, name)
         # Lifts any drain of an earlier host of this name.
         report.claims["load_balancers"] = ["cloud"]
-        if self._release and name in self._receivers:
-            report.claims |= {
-                "app_servers": list(self._inventory.application["pools"]),
-                "workers": ["workers"],
-            }
+        for own in (
+            delivery.inventory for delivery in self._deliveries if delivery.release and name in delivery.hosts
+        ):
+            pools = (qualified(pool, own.suffix) for pool in own.application["pools"])
+            report.claims.setdefault("app_servers", []).extend(pools)
+            report.claims[f"workers{own.suffix}"] = ["workers"]
         rolling.put_back(name, services, report)
 
     def _finish(self, report: Report) -> None:
@@ -382,4 +389,4 @@ class Change:
 
 def _titles(tiers: Sequence[Membership], services: Sequence[Service]) -> list[str]:
     titles = {tier.group: tier.tier.title for tier in tiers}
-    return [titles[service.group] for service in services]
+    return list(dict.fromkeys(titles[service.group] for service in services))

@@ -6,9 +6,10 @@ import contextlib
 import re
 import uuid
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
+from bulkhead.config.applications import qualified
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
@@ -33,7 +34,7 @@ class Query:
     grep: str = ""
     errors: bool = False
     request: str = ""
-    pool: str = ""
+    pool: str = ""  # several are separated by commas
     units: tuple[str, ...] = ()  # patterns
     follow: bool = False
     resume: int = 0  # skips the search, and follows from this time on the host
@@ -56,6 +57,7 @@ class Options:
 def query_of(inventory: Inventory, options: Options, now: float) -> Query:
     if options.follow and options.until:
         raise SettingsError("--follow and --until are mutually exclusive.", hint="Remove one of them.")
+    inventory, options = _unqualified(inventory, options)
     request = _request_id(options.request)
     start = options.since or (INDEXED_PERIOD if request or options.unit else DEFAULT_PERIOD)
     seconds, since = _time("--since", start, now)
@@ -81,7 +83,7 @@ def query_of(inventory: Inventory, options: Options, now: float) -> Query:
         grep=_pattern(options.grep),
         errors=options.errors,
         request=request,
-        pool=options.pool or "",
+        pool=_pool(inventory, options),
         units=_units(inventory, options),
         follow=options.follow,
     )
@@ -110,8 +112,28 @@ def _select(inventory: Inventory, names: Collection[str]) -> list[Host]:
     return [host for name, host in inventory.everyone.items() if name in {*names, *members} or "all" in names]
 
 
+def _unqualified(inventory: Inventory, options: Options) -> tuple[Inventory, Options]:
+    """`--pool blog.web`, as alerts name it, means `--app blog --pool web`."""
+    name, dot, _ = (options.pool or options.queue or "").partition(".")
+    if not dot or name not in inventory.application_names[1:]:
+        return inventory, options
+    pool, queue = (text and text.removeprefix(f"{name}.") for text in (options.pool, options.queue))
+    return inventory.for_application(name), replace(options, pool=pool, queue=queue)
+
+
+def _is_whole_application(inventory: Inventory, options: Options) -> bool:
+    return inventory.whole is not None and not (options.pool or options.queue or options.unit)
+
+
+def _pool(inventory: Inventory, options: Options) -> str:
+    pools = inventory.application["pools"] if _is_whole_application(inventory, options) else [options.pool]
+    return ",".join(qualified(pool, inventory.suffix) for pool in pools if pool)
+
+
 def _units(inventory: Inventory, options: Options) -> tuple[str, ...]:
     application = inventory.application
+    if _is_whole_application(inventory, options):
+        return (f"{inventory.application_name}-*",)
     units = options.unit.split(",") if options.unit else []
     for kind, name, prefix in (("pool", options.pool, ""), ("queue", options.queue, "queue-")):
         if name is None:

@@ -37,7 +37,9 @@ def turn_off(operation: Operation, connections: Connections) -> None:
 def _switch(operation: Operation, connections: Connections, state: str, *networks: str) -> None:
     hosts = operation.inventory.hosts("load_balancers")
     with operation.locked(connections, if_possible=True) as actions, operation.record(allowed=networks):
-        outcomes = connections.map_hosts(hosts, lambda host: PROGRAM.run(actions, host, state, *networks))
+        outcomes = connections.map_hosts(
+            hosts, lambda host: PROGRAM.of(host.suffix).run(actions, host, state, *networks)
+        )
         errors = {name: outcome for name, outcome in outcomes.items() if isinstance(outcome, Error)}
         if not errors:
             return

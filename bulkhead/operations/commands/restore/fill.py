@@ -48,7 +48,10 @@ def operate(
     name = shlex.join(["db.copy", "--from", source_name, *(["--to", to] if to else [])])
     operation = Operation(inventory, name, yes, dry_run)
     with Connections() as source_connections, operation.locked(connections) as actions:
-        source = SourceEnvironment(source_name, source_inventory, source_connections)
+        is_local = source_inventory.cluster is inventory.cluster
+        source = SourceEnvironment(
+            source_name, source_inventory, source_connections, actions if is_local else None
+        )
         plan = source.plan(to)
         target = TargetEnvironment(inventory, connections, actions)
         old = target.inspect()
@@ -70,6 +73,8 @@ def operate(
 
 def load_source(target: Inventory, name: str) -> Inventory:
     """The source's inventory. Raises SettingsError unless the target's inventory allows this direction."""
+    if target.has_several and name in target.application_names:
+        return _sibling(target, name)
     ansible_inventory(name)  # reports a misspelt name as such
     target_name = target.environment_name
     if name == target_name:
@@ -101,7 +106,18 @@ def load_source(target: Inventory, name: str) -> Inventory:
                 f"{inventory.environment_name} has no database hosts ({inventory.sources}).",
                 hint="Add the group `databases`: docs/databases.md",
             )
-    return source
+    return source.for_application(target.application_name) if target.suffix else source
+
+
+def _sibling(target: Inventory, name: str) -> Inventory:
+    """Another application of the same cluster."""
+    own, allowed = target.application_name, target.variables.get(ALLOWED)
+    if name == own or not isinstance(allowed, list) or name not in allowed:
+        raise SettingsError(
+            f"This would delete the data of {own}, which does not allow copies from {name}.",
+            hint=f"--app is the target. If that is right, list the source in `{ALLOWED}` of {own}.",
+        )
+    return target.for_application(name)
 
 
 def require_no_replication(old: Database, environment: str) -> None:
@@ -193,7 +209,9 @@ class Fill(Replacement):
         steps.step(f"restore a temporary copy in {source.name}", host=plan.host)
         self._has_copy = True
         # No entry for the target may be recorded within this call: it would go to the source's etcd.
-        source.start(plan, f"--environment {target.name} {self._operation.name}")
+        source.start(
+            plan, f"--environment {self._operation.inventory.environment_name} {self._operation.name}"
+        )
         new = source.wait_for_copy(plan, steps.note)
         self._record("copy restored")
         require_loadable(new, old, target)

@@ -102,9 +102,13 @@ def _occupied(hosts: Sequence[str]) -> RefusedError:
 class SourceEnvironment(Remote):
     """Holds the lock only while it starts the copy, so that a long load blocks no deploy."""
 
-    def __init__(self, name: str, inventory: Inventory, connections: Connections) -> None:
+    def __init__(
+        self, name: str, inventory: Inventory, connections: Connections, locked: Actions | None = None
+    ) -> None:
+        """`locked`: the target's lock, if the source is an application of the same cluster."""
         super().__init__(inventory, connections, Actions(connections, None))
-        self.name = name
+        self.name, self._locked = name, locked
+        self._environment = None if locked else name
         self._databases = RealDatabases(inventory, connections, self._actions)
         self._database = str(inventory.application["name"])
 
@@ -114,8 +118,8 @@ class SourceEnvironment(Remote):
         try:
             yield
         except Error as error:
-            error.message = f"{self.name}: {screen.typed_again(error.message, self.name)}"
-            error.hint = screen.typed_again(error.hint, self.name)
+            error.message = f"{self.name}: {screen.typed_again(error.message, self._environment)}"
+            error.hint = screen.typed_again(error.hint, self._environment)
             raise
 
     def plan(self, to: str | None) -> CopyPlan:
@@ -139,6 +143,10 @@ class SourceEnvironment(Remote):
 
     def start(self, plan: CopyPlan, command: str) -> None:
         """`command` names the operation in this environment's lock and ledger."""
+        if self._locked:
+            databases = RealDatabases(self._inventory, self._connections, self._locked)
+            copy.start(databases, plan.members, plan.host, plan.order)
+            return
         operation = Operation(self._inventory, command)
         with self._named_in_errors(), operation.locked(self._connections) as actions:
             if self._copy_id(plan.host):  # started while the operator read the plan
@@ -168,7 +176,7 @@ class SourceEnvironment(Remote):
                 self._databases.remove(plan.host, copy.COPY)
 
     def remove_command(self, plan: CopyPlan) -> str:
-        return screen.typed_again(f"bulkhead db.restore --into {plan.host} --remove", self.name)
+        return screen.typed_again(f"bulkhead db.restore --into {plan.host} --remove", self._environment)
 
     def _copy_id(self, host: str) -> str:
         return str((self._databases.state(host, copy.COPY)["wish"] or {}).get("id", ""))
@@ -185,18 +193,22 @@ class TargetEnvironment(Remote):
 
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
         super().__init__(inventory, connections, actions)
-        self.name = inventory.environment_name
+        self.name = inventory.application_name if inventory.has_several else inventory.environment_name
         self.database = str(inventory.application["name"])  # also the name of its owner
         primary = RealDatabases(inventory, connections, actions).leader()
         if primary is None:
             raise RefusedError(f"PostgreSQL of {self.name} has no primary.", hint="See why: bulkhead status")
         self.primary = inventory.host(primary)
         self.workers = inventory.hosts("workers") if needs_workers(inventory.application) else []
+        self.swapped_at = 0
+        self._in_service: list[Host] = []
         if self.workers:
             cluster = RealWorkerCluster(inventory, connections, actions)
             nodes, _ = cluster.inspect()
             for host in self.workers:
-                require_node(host.name, nodes, cluster)
+                release = require_node(host.name, nodes, cluster).release
+                if release and release.drained is None:
+                    self._in_service.append(host)
 
     def inspect(self, database: str = "") -> Database:
         return Database(**_step(self._actions, self.primary, "inspect", database=database or self.database))
@@ -255,7 +267,14 @@ class TargetEnvironment(Remote):
         outcomes = self._connections.map_hosts(self.workers, lambda host: cluster.drain(host.name))
         record("drained", hosts=list(answers_of(outcomes, doing="Stopping the workers")))
 
+    def resume(self) -> None:
+        """Undoes `drain`, except on hosts that were drained before."""
+        cluster = RealWorkerCluster(self._inventory, self._connections, self._actions)
+        outcomes = self._connections.map_hosts(self._in_service, lambda host: cluster.undrain(host.name))
+        answers_of(outcomes, doing="Starting the workers")
+
     def swap(self) -> None:
+        self.swapped_at = self.now()
         _step(self._actions, self.primary, "swap", database=self.database)
 
     def log_in(self) -> str:

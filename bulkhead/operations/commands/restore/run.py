@@ -60,6 +60,14 @@ def operate(operation: Operation, connections: Connections, request: RestoreRequ
         run(operation, databases, request, past)
         if not operation.dry_run and operation.name.startswith(RESTORE):  # a recovery deploys a release next
             clients.record_release(inventory, connections, past, operation.say)
+            for own in inventory.per_application[1:]:
+                try:
+                    clients.log_in(own, connections)
+                except FailedError as error:
+                    raise FailedError(
+                        f"The restore has finished, but for {own.application_name}, {error.message}",
+                        hint="If it had no database at that time, create an empty one: bulkhead converge",
+                    ) from None
 
 
 def run(
@@ -142,6 +150,8 @@ def _start_restore(
     primary = planned.leader if is_archived and not request.no_backup else None
     if primary is not None:
         operation.say(f"  first       {primary} backs up the current data; --no-backup skips that")
+    if operation.inventory.has_several:
+        operation.say(f"  REWINDS     every application: {', '.join(operation.inventory.application_names)}")
     if not operation.confirm("This replaces the data of all members.", answer=environment):
         return
     if primary is not None:

@@ -76,7 +76,7 @@ def command_line(
         f"TimeoutStartSec={seconds:.0f}",
         *properties,
     )
-    unit = f"bulkhead-build-{secrets.token_hex(6)}.service"
+    unit = f"bulkhead-build{builder.suffix}-{secrets.token_hex(6)}.service"
     options = [f"--property={setting}" for setting in settings]
     return shlex.join(["sh", "-c", SUPERVISE, "build", unit, source, *options, "--", *command])
 

@@ -44,7 +44,7 @@ SELECT pg_is_in_recovery() OR to_regclass('bulkhead.releases') IS NULL AS nothin
 \\if :nothing
 \\quit
 \\endif
-SELECT to_jsonb(releases) - 'since' FROM bulkhead.releases ORDER BY since DESC LIMIT 1;
+SELECT to_jsonb(releases) - 'since' FROM bulkhead.releases AS releases ORDER BY since DESC LIMIT 1;
 """
 
 
@@ -69,7 +69,9 @@ def record(
     live = LiveRelease(release, manifest.commit if manifest else commit)
     if manifest and manifest.lock and (file := store / LOCKS / manifest.lock).exists():
         live = LiveRelease(release, manifest.commit, manifest.lock, file.read_text())
-    script = RECORD.format(row=base64.b64encode(json.dumps(asdict(live)).encode()).decode())
+    script = _own_table(RECORD, inventory).format(
+        row=base64.b64encode(json.dumps(asdict(live)).encode()).decode()
+    )
     if not _on_primary(connections, hosts, script):
         say(
             f"WARNING: could not record {release} in the primary database, so a recovery would deploy an "
@@ -79,8 +81,14 @@ def record(
 
 def read(inventory: Inventory, connections: Connections) -> LiveRelease | None:
     """Returns the release that was live at the time of the database's data, or None if none is recorded."""
-    row = _on_primary(connections, fencing.members(inventory, connections), READ, required=True)
+    row = _on_primary(
+        connections, fencing.members(inventory, connections), _own_table(READ, inventory), required=True
+    )
     return LiveRelease(**json.loads(row)) if row else None
+
+
+def _own_table(script: str, inventory: Inventory) -> str:
+    return script.replace("bulkhead.releases", "bulkhead.releases" + inventory.suffix.replace("-", "_"))
 
 
 def _on_primary(connections: Connections, hosts: list[Host], script: str, *, required: bool = False) -> str:

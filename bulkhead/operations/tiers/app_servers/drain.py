@@ -19,7 +19,13 @@ from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import FATAL, Error, HostError
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.stop import StoppedError
-from bulkhead.operations.tiers.app_servers.pools import Balancers, ServerPool, ask_balancers, pools_of
+from bulkhead.operations.tiers.app_servers.pools import (
+    Balancers,
+    ServerPool,
+    all_pools,
+    ask_balancers,
+    pools_of,
+)
 
 MARKS = Program("haproxy-marks")
 MARK_TIMEOUT_SECONDS = 30
@@ -46,10 +52,14 @@ class Pools(Protocol):
 
 class RealPools(Remote):
     def __init__(
-        self, inventory: Inventory, connections: Connections, actions: Actions, application: Application
+        self,
+        inventory: Inventory,
+        connections: Connections,
+        actions: Actions,
+        application: Application | None = None,
     ) -> None:
         super().__init__(inventory, connections, actions)
-        self.pools = pools_of(application)
+        self.pools = pools_of(application) if application else all_pools(inventory)
         self.has_balancers = bool(inventory.hosts("load_balancers"))
         # They get the marks, but their statistics are ignored.
         self.skipped_balancers: Sequence[Host] = ()

@@ -2,22 +2,32 @@
 
 from __future__ import annotations
 
-from bulkhead.config.tiers import CATCH_UP_UNIT
-from bulkhead.node.release.host import SERVICES_DIRECTORY
+from bulkhead.config.tiers import CATCH_UP_UNIT, unit_of
 from bulkhead.operations.skeleton.membership import Membership
+from bulkhead.operations.skeleton.survey import Survey
 
 
 class AppServers(Membership):
     group = "app_servers"
-    release_files = (f"{SERVICES_DIRECTORY}/gunicorn.json",)
     keys = ("application_secrets", "repository_ssh_host_key")
 
+    def __init__(self, survey: Survey) -> None:
+        super().__init__(survey)
+        self._applications = survey.inventory.per_application
+        self.release_files = tuple(
+            f"/etc/bulkhead/release{own.suffix}.d/gunicorn.json" for own in self._applications
+        )
+
     def units(self) -> tuple[str, ...]:
-        application = self.survey.inventory.application["name"]
-        return (CATCH_UP_UNIT, "request-*", "repository-sshd.service", f"{application}-*", "volume-backup*")
+        catch_up = (unit_of(CATCH_UP_UNIT, own.suffix) for own in self._applications)
+        services = (f"{own.application_name}-*" for own in self._applications)
+        return (*catch_up, "request-*", "repository-sshd.service", *services, "volume-backup*")
 
     def own_units(self) -> tuple[str, ...]:
-        application = self.survey.inventory.application
-        pools = (f"{application['name']}-{pool}" for pool in application["pools"])
+        pools = (
+            f"{own.application_name}-{pool}"
+            for own in self._applications
+            for pool in own.application["pools"]
+        )
         patterns = (pool + end for pool in pools for end in (".*", "@*", "-ready@*", "-session*"))
         return ("request-*", "repository-sshd.service", *patterns)

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.haproxy import RuntimeApi, Statistics
 from bulkhead.config.application import Application, HttpPool
+from bulkhead.config.applications import qualified
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import Error
 from bulkhead.node.application.health import ANY_PAGE
@@ -73,7 +74,7 @@ def spare_servers(pools: Sequence[ServerPool], balancers: Balancers) -> int:
 def pools_of(application: Application) -> tuple[ServerPool, ...]:
     return tuple(
         ServerPool(
-            name=name,
+            name=qualified(name, application.suffix),
             port=pool.port,
             min_healthy=pool.min_healthy,
             drain_seconds=pool.drain_deadline_seconds,
@@ -81,6 +82,11 @@ def pools_of(application: Application) -> tuple[ServerPool, ...]:
         )
         for name, pool in application.pools.items()
     )
+
+
+def all_pools(inventory: Inventory) -> tuple[ServerPool, ...]:
+    """Those of the selected application, or else of all."""
+    return tuple(pool for own in inventory.per_application for pool in pools_of(own.checked_application()))
 
 
 def _paths(application: Application, pool: HttpPool) -> tuple[str, ...]:

@@ -81,4 +81,4 @@ class AppServerService(Service):
 
 
 def service(tier: LiveTier) -> Service:
-    return AppServerService(tier.hosts, RealPools(*tier.access, tier.inventory.checked_application()))
+    return AppServerService(tier.hosts, RealPools(*tier.access))

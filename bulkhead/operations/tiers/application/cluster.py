@@ -214,7 +214,9 @@ class RealDeployCluster(RealPools):
         """Steers requests to the server. A load balancer that is down or outdated only slows the watch."""
         self._connections.map_hosts(
             self._inventory.hosts("load_balancers"),
-            lambda lb: MARKS.run(self._actions, lb, "prefer", host, seconds, seconds=PREFER_TIMEOUT_SECONDS),
+            lambda lb: MARKS.of(lb.suffix).run(
+                self._actions, lb, "prefer", host, seconds, seconds=PREFER_TIMEOUT_SECONDS
+            ),
         )
 
     def probe(self, host: str, release: str) -> list[str]:

@@ -72,7 +72,7 @@ def gather(inventory: Inventory, connections: Connections, application: Applicat
 def listing(connections: Connections, host: Host) -> Mapping[str, Any]:
     """Returns the host's releases and services, from its release program."""
     try:
-        releases: Mapping[str, Any] = PROGRAM.json(connections, host, "list")
+        releases: Mapping[str, Any] = PROGRAM.of(host.suffix).json(connections, host, "list")
     except CommandError as error:
         raise HostError(
             host.name,
@@ -167,6 +167,7 @@ def require_sound(
     marked: frozenset[str],
     application: str = "",
     on: Callable[[str, str], str] = "ssh {} {}".format,
+    suffix: str = "",
 ) -> None:
     """Raises RefusedError if a precondition of the deploy fails.
 
@@ -174,7 +175,7 @@ def require_sound(
     left drained. `on`: formats a command to run on a host.
     """
     _require_nodes(facts, max_failed)
-    _require_space(facts, target, f"/srv/{application}", on)
+    _require_space(facts, target, f"/srv/{application}", on, suffix)
     if not has_balancers:
         return
     if not facts.balancers:
@@ -215,7 +216,9 @@ def _require_nodes(facts: DeployFacts, max_failed: int) -> None:
         )
 
 
-def _require_space(facts: DeployFacts, target: Target, directory: str, on: Callable[[str, str], str]) -> None:
+def _require_space(
+    facts: DeployFacts, target: Target, directory: str, on: Callable[[str, str], str], suffix: str
+) -> None:
     for node in facts.nodes.values():
         if target.id in node.sha256 or node.free_bytes is None:
             continue
@@ -230,7 +233,7 @@ def _require_space(facts: DeployFacts, target: Target, directory: str, on: Calla
             )
         if node.free_bytes < needed:
             removable = set(node.sha256) - {node.current, node.previous}
-            prune = f"Remove old releases: {on(node.host, f'sudo {PROGRAM} prune --keep 2')}"
+            prune = f"Remove old releases: {on(node.host, f'sudo {PROGRAM}{suffix} prune --keep 2')}"
             free_space = f"Free some space. To check it: {on(node.host, f'df -h {directory}')}"
             raise RefusedError(
                 f"{node.host} has {node.free_bytes / 1e6:.0f} MB free in {directory}, and release "

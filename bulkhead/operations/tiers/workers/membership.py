@@ -3,31 +3,38 @@
 from __future__ import annotations
 
 from bulkhead.config.background import needs_workers
-from bulkhead.config.tiers import CATCH_UP_UNIT
-from bulkhead.node.release.host import DRAIN_MARK, SERVICES_DIRECTORY
+from bulkhead.config.tiers import CATCH_UP_UNIT, unit_of
+from bulkhead.node.release.host import DRAIN_MARK
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.survey import Survey
+
+# With the application's suffix.
+FILES = (
+    *(f"/etc/bulkhead/release{{}}.d/{name}.json" for name in ("celery", "processes", "timers")),
+    f"{DRAIN_MARK}{{}}",
+)
 
 
 class Workers(Membership):
     group = "workers"
-    release_files = (
-        *(f"{SERVICES_DIRECTORY}/{name}.json" for name in ("celery", "processes", "timers")),
-        str(DRAIN_MARK),
-    )
     keys = ("application_secrets",)
 
     def __init__(self, survey: Survey) -> None:
         super().__init__(survey)
-        self.minimum = int(needs_workers(survey.inventory.application))
+        self._applications = survey.inventory.per_application
+        self.minimum = int(any(needs_workers(own.application) for own in self._applications))
+        self.release_files = tuple(file.format(own.suffix) for own in self._applications for file in FILES)
 
     def units(self) -> tuple[str, ...]:
-        return (CATCH_UP_UNIT, f"{self.survey.inventory.application['name']}-*", "volume-backup*")
+        catch_up = (unit_of(CATCH_UP_UNIT, own.suffix) for own in self._applications)
+        return (*catch_up, *(f"{own.application_name}-*" for own in self._applications), "volume-backup*")
 
     def own_units(self) -> tuple[str, ...]:
-        name = self.survey.inventory.application["name"]
-        return tuple(f"{name}-{kind}*" for kind in ("timer-", "process-", "beat@", "queue-"))
+        kinds = ("timer-", "process-", "beat@", "queue-")
+        return tuple(f"{own.application_name}-{kind}*" for own in self._applications for kind in kinds)
 
     def serves(self, name: str) -> bool:
         release = self.survey.nodes[name].release
-        return bool(self.minimum and release and release.current and release.drained is None)
+        if not needs_workers(self.survey.inventory.application):  # the survey has only the first's release
+            return bool(self.minimum and release)
+        return bool(release and release.current and release.drained is None)

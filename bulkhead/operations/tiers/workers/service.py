@@ -20,9 +20,10 @@ from bulkhead.operations.tiers.workers.cluster import (
 
 
 class WorkerService(Service):
-    def __init__(self, hosts: Iterable[str], cluster: WorkerCluster) -> None:
+    def __init__(self, hosts: Iterable[str], cluster: WorkerCluster, suffix: str = "") -> None:
         super().__init__("workers", hosts)
         self._cluster = cluster
+        self._claim = self.group + suffix
 
     def check(self, hosts: Sequence[str]) -> list[str]:
         self._require_spare(hosts)
@@ -51,12 +52,12 @@ class WorkerService(Service):
     def leave(self, host: str, report: Report) -> None:
         release = require_node(host, self._cluster.inspect()[0], self._cluster).release
         if release and release.current is not None and release.drained is None:
-            report.claim(self.group, ["workers"])
+            report.claim(self._claim, ["workers"])
             report("waiting for its running tasks")
             self._cluster.drain(host)
 
     def rejoin(self, host: str, report: Report) -> None:
-        if report.claims.get(self.group):
+        if report.claims.get(self._claim):
             report("starting its workers")
             self._cluster.undrain(host)
             wait_served(host, self._cluster)
@@ -68,4 +69,4 @@ class WorkerService(Service):
 def service(tier: LiveTier) -> Service:
     if not needs_workers(tier.inventory.application):
         return tier.without_drain()
-    return WorkerService(tier.hosts, RealWorkerCluster(*tier.access))
+    return WorkerService(tier.hosts, RealWorkerCluster(*tier.access), tier.inventory.suffix)

@@ -26,7 +26,7 @@ def busy(judge: Judge) -> Mapping[str, Busy]:
             pool,
             f"pool {pool} has been busy for {duration(round(load.seconds))}: all threads are in use, "
             f"{load.waiting} requests queued" + (f"; slowest: {paths}" if paths else ""),
-            judge.journal(by_pool[pool][0][0], "request-queue"),
+            judge.journal(by_pool[pool][0][0], f"request-queue{judge.inventory.suffix}"),
         )
     return pools
 

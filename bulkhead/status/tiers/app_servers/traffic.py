@@ -50,7 +50,7 @@ def traffic(judge: Judge) -> tuple[PoolTraffic, ...]:
         hosts = [node.host for node in unmetered]
         message = f"the traffic of {listed(hosts)} is unknown: {unmetered[0].unknown.get('traffic', UNKNOWN)}"
         judge.report(Code.traffic_unknown, hosts, message, judge.converge("load_balancers"))
-    pools = judge.inventory.application.get("pools", {}) if summaries else ()
+    pools = judge.pools if summaries else ()
     return tuple(
         _pool(judge, pool, [by_pool[pool] for by_pool in summaries if pool in by_pool]) for pool in pools
     )

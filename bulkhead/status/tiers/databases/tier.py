@@ -35,7 +35,7 @@ def _etcd(report: Mapping[str, Any], members: tuple[EtcdMember, ...] | None) -> 
     )
 
 
-def _operations(report: Mapping[str, Any]) -> Operations:
+def _operations(report: Mapping[str, Any], suffix: str = "") -> Operations:
     held = lock.parse(report["lock"])
     # From etcd: [revision, entries], oldest first, starting with the last deploy or rollback.
     operations = [entries for _, entries in report["operations"]]
@@ -48,9 +48,12 @@ def _operations(report: Mapping[str, Any]) -> Operations:
         holder=str(held.holder) if held else None,
         last=history.operation(last, running=running) if last else None,
         again=history.again(last) if last else "",
-        left=history.left_by(operations),
+        left=history.left_by(history.of_application(operations, suffix)),
         departures=history.departures(operations),
-        in_rollout=running and last is not None and last[0]["operation"] in history.ROLLOUTS,
+        in_rollout=running
+        and last is not None
+        and last[0]["operation"] in history.ROLLOUTS
+        and last[0].get("suffix", "") == suffix,
     )
 
 
@@ -88,7 +91,7 @@ def _parse(response: Response) -> Fields:
         "patroni": parsed("patroni", lambda data: patroni.parse(**data)),
         "etcd": parsed("etcd", lambda report: _etcd(report, parsed("etcd_members", parse_etcd_members))),
         "backups": parsed("backups", parse_backups),
-        "operations": parsed("operations", _operations),
+        "operations": parsed("operations", lambda report: _operations(report, response.suffix)),
     }
 
 

@@ -9,7 +9,7 @@ from bulkhead.config.problem import listed
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.judge import UNKNOWN, Judge
-from bulkhead.status.outside import Answer
+from bulkhead.status.outside import Answer, public_name
 
 
 @dataclass(frozen=True)
@@ -81,6 +81,8 @@ def _report_failing(
     target = f"[{address.address}]" if ":" in address.address else address.address
     message = f"{_label(address)} fails its health check: {problem}"
     hint = f"curl -vk https://{target}{path}"
+    if judge.inventory.suffix:
+        hint = f"curl -vk --connect-to ::{target}: https://{public_name(judge.inventory, target)}{path}"
     judge.report(
         Code.host_endpoint_failing if others_serve else Code.endpoint_failing, address.name, message, hint
     )

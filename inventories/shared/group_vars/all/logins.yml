@@ -6,3 +6,7 @@ login_suffix: ""
 
 # Passwords that a rotation has replaced and that are still needed, also in the vault (docs/passwords.md).
 previous_passwords: {}
+
+# For playbooks/old_logins.yml.
+application_logins: "{{ query('per_application', '__application_login') }}"
+__application_login: {suffix: "{{ application_suffix }}", login: "{{ release_environment.DATABASE_USER }}"}

@@ -1,14 +1,21 @@
 ---
 # The collectors of bulkhead-metrics.service on this host (bulkhead/node/metrics/commands.py), or none to disable one.
-exporters_collectors:
+# An additional application has a service of its own, with the collectors that concern it.
+exporters_collectors: >-
+  {{ dict(__metrics_of_application | zip(__metrics_of_application | map('extract', __metrics_collectors)))
+     if application_suffix else __metrics_collectors }}
+__metrics_of_application: [pools, endpoints, release, logins, tasks, queue_limits, queues, cache]
+
+__metrics_collectors:
   units:
     services: >-
       {{ groups | tier_values('units', inventory_hostname)
          | reject('in', [] if cluster_vips else __metrics_vip_units) | list
+         + query('per_application', '__metrics_own_units')[1:] | flatten
          + (['bulkhead-firewall.service'] if firewall_enabled | default(false) | bool else [])
-         + (['bulkhead-catch-up.service'] if __metrics_runs_code and release_hosts | length > 1 else [])
+         + __metrics_catch_up
          + (['bulkhead-dns-failover.service'] if inventory_hostname in dns_failover_hosts | default({}) else [])
-         + (['pgbouncer.service'] if __metrics_is_database and application.pooling | default('', true) else [])
+         + (['pgbouncer.service'] if __metrics_is_database and all_applications | selectattr('pooling') | list else [])
          + (['bulkhead-cloud-addresses.service'] if keepalived_cloud_addresses | default([]) else []) }}
   certificates: {}
   acme: "{{ {} if __metrics_is_balancer and acme_enabled | default(false) else none }}"
@@ -30,7 +37,7 @@ exporters_collectors:
   volume_backups: "{{ __metrics_volume_backups if volume_backups_volumes else none }}"
   queue_limits: "{{ __metrics_queue_limits if __metrics_is_broker else none }}"
   queues: "{{ __metrics_queues if __metrics_is_broker else none }}"
-  cache: "{{ {} if inventory_hostname in groups | tier_hosts(group='caches') else none }}"
+  cache: "{{ {} if inventory_hostname in groups | tier_hosts(group='caches') and application | has_cache else none }}"
   object_store: "{{ {} if inventory_hostname in uploads_hosts else none }}"
 
 # Reads the operations' lock and ledger. The password is derived, so that it needs no secret of its own. As with other
@@ -43,6 +50,10 @@ metrics_etcd_user:
 
 __metrics_is_balancer: "{{ inventory_hostname in groups | tier_hosts(group='load_balancers') }}"
 __metrics_vip_units: [keepalived.service, bulkhead-address-guard.service]
+__metrics_catch_up: "{{ ['bulkhead-catch-up.service'] if __metrics_runs_code and release_hosts | length > 1 else [] }}"
+__metrics_own_units: >-
+  {{ (groups | tier_values('units', inventory_hostname) + __metrics_catch_up) | application_units(application)
+     + ['bulkhead-metrics' ~ application_suffix ~ '.service'] }}
 __metrics_is_database: "{{ inventory_hostname in groups | tier_hosts(group='databases') }}"
 __metrics_is_broker: "{{ inventory_hostname in groups | tier_hosts(group='brokers') }}"
 __metrics_is_worker: "{{ inventory_hostname in groups | tier_hosts(group='workers') }}"

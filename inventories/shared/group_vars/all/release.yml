@@ -1,6 +1,7 @@
 ---
 # Variables of role release, the same on every host that runs the application.
 release_application: "{{ application.name }}"
+release_suffix: "{{ application_suffix }}"
 release_migrate: "{{ application.migrate | default([]) }}"
 release_hosts: "{{ groups | tier_hosts(runs_application=true) | node_servers(hostvars) }}"
 release_pki_group: "{{ pki_group }}"
@@ -60,7 +61,7 @@ __release_pooled_ports: {DATABASE_PORT: "6432", DATABASE_STANDBY_PORT: "6433"}
 __release_database_scheme: >-
   {{ 'postgis' if 'postgis' in application.extensions | default([], true) else 'postgresql' }}
 __release_cache: >-
-  {{ {'address': internal_addresses | first, 'port': 6379,
+  {{ {'address': internal_addresses | first, 'port': 6379 + application.slot | default(0),
       'user': application.name ~ login_suffix, 'password': valkey_application_password,
       'jobs': application.job_queue | default(false)}
      if groups[caches_group] | default([]) | length > 0 and application.cache | default(true) is not false else {} }}
@@ -94,6 +95,6 @@ __release_scheduler:
   ETCD_ADDRESSES: >-
     {{ groups[databases_group] | node_servers(hostvars) | map(attribute='address') | product([':2379'])
        | map('join') | join(',') }}
-  ETCD_USER: scheduler{{ login_suffix }}
-  ETCD_PREFIX: /scheduler/
+  ETCD_USER: scheduler{{ application_suffix }}{{ login_suffix }}
+  ETCD_PREFIX: /scheduler{{ application_suffix }}/
   ETCD_CA_FILE: "{{ pki_directory }}/ca.crt"

@@ -5,7 +5,8 @@ volume_backup_stores: >-
   {{ pgbackrest_hosts
      | volume_stores(volume_backups_port | default(8433), pgbackrest_s3, [pgbackrest_s3_key, pgbackrest_s3_secret],
                      environment_name) }}
-volume_backup_sources: >-
+volume_backup_sources: "{{ query('per_application', '__volume_backup_sources') | flatten }}"
+__volume_backup_sources: >-
   {{ volumes | default([], true) | rejectattr('id', 'eq', uploads_volume) | list
      + ([uploads_volume | mirror_volume(uploads_hosts, uploads_key)] if uploads_volume else []) }}
 # Without the encryption key for database backups, volumes are not backed up.

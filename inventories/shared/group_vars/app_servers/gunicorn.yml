@@ -15,3 +15,10 @@ gunicorn_certificate_file: "{{ pki_directory }}/node.crt"
 gunicorn_key_file: "{{ pki_directory }}/node.key"
 gunicorn_ca_file: "{{ pki_directory }}/ca.crt"
 gunicorn_certificate_group: "{{ pki_group }}"
+gunicorn_suffix: "{{ application_suffix }}"
+
+# For playbooks/retired_pools.yml.
+application_pools: "{{ query('per_application', '__application_pools') }}"
+__application_pools:
+  suffix: "{{ application_suffix }}"
+  pools: "{{ gunicorn_pools | map(attribute='name') | join(' ') }}"

@@ -1,6 +1,8 @@
 ---
 builder_application: "{{ application.name }}"
+builder_suffix: "{{ application_suffix }}"
 builder_packages: "{{ application.packages | default([]) + application.build_packages | default([]) }}"
+builder_is_shared: "{{ applications | default({}, true) | length > 0 }}"
 builder_shares_host: "{{ inventory_hostname in groups | tier_hosts(runs_application=true) }}"
 
 # Other tiers divide the whole memory among themselves, but leave about a third unused during a build: the

@@ -1,5 +1,6 @@
 ---
 valkey_members: "{{ groups[caches_group] | node_servers(hostvars) }}"
+valkey_suffix: "{{ application_suffix }}"
 valkey_memory_megabytes: "{{ node_memory_megabytes | memory_share('caches') }}"
 valkey_persistent: "{{ application.job_queue | default(false) }}"
 valkey_login_names: ["{{ application.name }}"]

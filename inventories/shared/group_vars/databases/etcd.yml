@@ -4,15 +4,20 @@ etcd_members: "{{ groups[databases_group] | node_servers(hostvars) }}"
 etcd_cluster_token: bulkhead-{{ environment_name }}
 etcd_old_patroni: "{{ postgres_patroni | default('debian') == 'debian' }}"
 etcd_users: >-
-  {{ __etcd_users + (__etcd_cache_users if groups[caches_group] | default([]) | length > 0 else [])
+  {{ __etcd_users + query('per_application', '__etcd_scheduler')
+     + (__etcd_cache_users if groups[caches_group] | default([]) | length > 0 else [])
      + ([metrics_etcd_user] if groups | tier_hosts(group='monitors') | length > 0 else []) }}
 etcd_previous_root_passwords: >-
   {{ previous_passwords | previous_logins('etcd_root_password', 'root') | map(attribute='password') }}
-etcd_login_names: [patroni, scheduler, cache, metrics]
+etcd_login_names: >-
+  {{ ['patroni', 'scheduler', 'cache', 'metrics'] + ['scheduler-'] | product(additional_applications) | map('join') }}
 __etcd_users:
   - {name: "patroni{{ login_suffix }}", password: "{{ etcd_patroni_password }}", prefix: /service/}
   - {name: operator, password: "{{ etcd_operator_password }}", prefix: /bulkhead/}
-  - {name: "scheduler{{ login_suffix }}", password: "{{ etcd_scheduler_password }}", prefix: /scheduler/}
+__etcd_scheduler:
+  name: scheduler{{ application_suffix }}{{ login_suffix }}
+  password: "{{ etcd_scheduler_password }}"
+  prefix: /scheduler{{ application_suffix }}/
 # The lease of the cache's primary.
 __etcd_cache_users:
   - {name: "cache{{ login_suffix }}", password: "{{ etcd_cache_password }}", prefix: /cache/}

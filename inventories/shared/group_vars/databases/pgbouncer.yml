@@ -1,7 +1,8 @@
 ---
-# Only if the application's description enables pooling. The client addresses are the same as for PostgreSQL.
+# Only for applications whose description enables pooling. The client addresses are the same as for PostgreSQL.
 pgbouncer_databases: >-
-  {{ postgres_databases | map('dict2items')
+  {{ postgres_databases | rejectattr('name', 'in', all_applications | rejectattr('pooling') | map(attribute='name'))
+     | map('dict2items')
      | map('selectattr', 'key', 'in', ['name', 'owner', 'login', 'client_addresses']) | map('list') | map('items2dict')
-     if application.pooling | default('', true) else [] }}
+     if all_applications | selectattr('pooling') | list else [] }}
 pgbouncer_monitored: "{{ postgres_monitored }}"

@@ -21,7 +21,8 @@ postgres_archive_command: >-
 # application's servers switch only after the databases. The exporter may have 5 connections.
 postgres_max_connections: >-
   {{ ([postgres_databases | map(attribute='connections') | sum,
-       __postgres_clients.total if application.pooling | default('', true) else 0] | max
+       query('per_application', '__postgres_peak') | sum if all_applications | selectattr('pooling') | list
+       else 0] | max
       + (5 if postgres_monitored else 0))
      | connection_limit(node_memory_megabytes, postgres_reserved_connections | default(8)) }}
 
@@ -33,19 +34,23 @@ __postgres_clients: >-
 __postgres_pooled: >-
   {{ application | pooled_connections(groups[workers_group] | default([]) | length,
                                       pgbouncer_connections | default(50)) }}
+__postgres_peak: >-
+  {{ [__postgres_clients.total, __postgres_pooled.total if application.pooling | default('', true) else 0] | max }}
 
-# One database for the application.
-postgres_databases:
-  - name: "{{ application.name }}"
-    owner: "{{ application.name }}"
-    login: "{{ application.name }}{{ login_suffix }}"
-    password: "{{ postgres_application_password }}"
-    connections: "{{ (__postgres_pooled if application.pooling | default('', true) else __postgres_clients).total }}"
-    # PgBouncer has its own limit, and servers that have not switched to it yet need more.
-    limit: "{{ -1 if application.pooling | default('', true) else __postgres_clients.total }}"
-    extensions: "{{ application.extensions | default([]) }}"
-    # Clients come through HAProxy, which passes connections on in TCP mode: PostgreSQL sees the load balancer's
-    # address, not the client's. The clients' addresses allow direct connections during work on the load balancers.
-    client_addresses: >-
-      {{ (groups | tier_hosts(group='load_balancers') + groups | tier_hosts(runs_application=true))
-         | unique | node_servers(hostvars) | map(attribute='address') }}
+# One database for each application.
+postgres_databases: "{{ query('per_application', '__postgres_database') }}"
+__postgres_database:
+  name: "{{ application.name }}"
+  owner: "{{ application.name }}"
+  login: "{{ application.name }}{{ login_suffix }}"
+  password: "{{ postgres_application_password }}"
+  connections: "{{ (__postgres_pooled if application.pooling | default('', true) else __postgres_clients).total }}"
+  # PgBouncer has its own limit, and servers that have not switched to it yet need more. Beside other applications,
+  # direct connections need a limit too.
+  limit: "{{ -1 if application.pooling | default('', true) and not additional_applications else __postgres_peak }}"
+  extensions: "{{ application.extensions | default([]) }}"
+  # Clients come through HAProxy, which passes connections on in TCP mode: PostgreSQL sees the load balancer's
+  # address, not the client's. The clients' addresses allow direct connections during work on the load balancers.
+  client_addresses: >-
+    {{ (groups | tier_hosts(group='load_balancers') + groups | tier_hosts(runs_application=true))
+       | unique | node_servers(hostvars) | map(attribute='address') }}

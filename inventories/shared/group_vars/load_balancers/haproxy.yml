@@ -14,14 +14,15 @@ __haproxy_keeps_own_addresses: >-
   {{ floating_ip_script | default('', true) | length > 0
      and not application | described | haproxy_has_port_conflict(ansible_port | default(22)) }}
 haproxy_internal_addresses: "{{ internal_addresses }}"
-haproxy_pools: >-
+haproxy_pools: "{{ query('per_application', '__haproxy_pools') | flatten }}"
+__haproxy_pools: >-
   {{ application | described | haproxy_pools(groups[app_servers_group] | node_servers(hostvars)) }}
 haproxy_file_urls: >-
   {{ ['static', 'media'] | map('extract', application | described) | select | map(attribute='url') | select | list }}
 haproxy_postgres_servers: "{{ groups[databases_group] | default([]) | node_servers(hostvars) }}"
 haproxy_failover_holds_reads: "{{ (application | described).hold_reads }}"
 haproxy_health_check_paths: "{{ (application | described).health.values() | select | unique }}"
-haproxy_pgbouncer_port: "{{ 6432 if application.pooling | default('', true) else 0 }}"
+haproxy_pgbouncer_port: "{{ 6432 if all_applications | selectattr('pooling') | list else 0 }}"
 haproxy_rabbitmq_servers: "{{ groups[brokers_group] | default([]) | node_servers(hostvars) }}"
 haproxy_valkey_servers: "{{ groups[caches_group] | default([]) | node_servers(hostvars) }}"
 haproxy_uploads_servers: "{{ uploads_hosts | node_servers(hostvars) }}"
@@ -37,6 +38,23 @@ haproxy_redirected_names: "{{ public_names | default([]) if redirect_other_names
 haproxy_site_login: "{{ site_login | default({}, true) }}"
 haproxy_site_password: "{{ site_password | default('', true) }}"
 haproxy_maintenance_file: "{{ maintenance_page | default('', true) }}"
+
+haproxy_sites: "{{ query('per_application', '__haproxy_site')[1:] if additional_applications else [] }}"
+haproxy_site_passwords: "{{ dict(query('per_application', '__haproxy_site_password')[1:]) }}"
+__haproxy_site_password: ["{{ application_suffix }}", "{{ haproxy_site_password }}"]
+__haproxy_site:
+  suffix: "{{ application_suffix }}"
+  names: "{{ public_names }}"
+  check_host: "{{ public_hosts | first }}"
+  redirected_names: "{{ haproxy_redirected_names }}"
+  login: "{{ haproxy_site_login }}"
+  maintenance_file: "{{ haproxy_maintenance_file }}"
+  file_urls: "{{ haproxy_file_urls }}"
+  health_check_paths: "{{ haproxy_health_check_paths }}"
+  holds_reads: "{{ haproxy_failover_holds_reads }}"
+  uploads: "{{ haproxy_uploads }}"
+  bucket: "{{ uploads_key.bucket | default('') }}"
+  valkey_port: "{{ valkey_port | default(0) if application | has_cache else 0 }}"
 
 # Half of the tier's memory. The rest is for the kernel's sockets, keepalived and the old worker after a reload.
 haproxy_memory_megabytes: "{{ node_memory_megabytes | memory_share('load_balancers') // 2 }}"

@@ -1,5 +1,6 @@
 ---
 garage_members: "{{ uploads_hosts | node_servers(hostvars) }}"
+garage_suffix: "{{ application_suffix }}"
 garage_key: "{{ uploads_key }}"
 garage_published: "{{ ((application | described).media or {}).url | default('', true) | length > 0 }}"
 garage_previous_directory: "{{ '/srv/volumes/' ~ uploads_volume ~ '/media' if uploads_volume else '' }}"

@@ -104,13 +104,15 @@ groups:
 
       - alert: ReleaseMissing
         expr: |
-          count by (environment) (bulkhead_release_info{release=""})
-          unless on (environment) bulkhead_release_info{release!=""}
+          count by (environment, application) (bulkhead_release_info{release=""})
+          unless on (environment, application) bulkhead_release_info{release!=""}
         for: 1m
         labels: {severity: critical, code: release_missing}
         annotations:
-          summary: No release is deployed
-          command: bulkhead --environment {{ $labels.environment }} deploy
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}No release is deployed
+          command: >-
+            bulkhead --environment {{ $labels.environment }} deploy{{ with $labels.application }} --app {{ . }}{{ end }}
           description: No host has a release. This is normal in a new cluster until the first deploy.
           runbook_url: docs/alerts.md#releasemissing
 
@@ -119,7 +121,8 @@ groups:
         for: 5m
         labels: {severity: warning, code: deploy_missed, operations: suppress}
         annotations:
-          summary: "{{ $labels.host }} has missed a deploy, and is out of service"
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}{{ $labels.host }} has missed a deploy, and is out of service
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             A host has returned, and cannot catch up by itself. `status` says why. If settings or secrets have changed,
@@ -127,12 +130,14 @@ groups:
           runbook_url: docs/alerts.md#deploymissed
 
       - alert: ReleaseMismatch
-        expr: count by (environment) (count by (environment, release) (bulkhead_release_info)) > 1
+        expr: count by (environment, application) (count by (environment, application, release) (bulkhead_release_info)) > 1
         for: 15m
         labels: {severity: warning, code: release_mismatch, operations: suppress}
         annotations:
-          summary: Hosts run {{ $value }} different releases
-          command: bulkhead --environment {{ $labels.environment }} releases
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}Hosts run {{ $value }} different releases
+          command: >-
+            bulkhead --environment {{ $labels.environment }} releases{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
             Application servers and workers have different releases, or one has none. Finish the deploy with `bulkhead
             deploy --resume`, or run `bulkhead rollback`.
@@ -144,7 +149,8 @@ groups:
         for: 90s
         labels: {severity: critical, code: database_login_refused}
         annotations:
-          summary: PostgreSQL refuses the application's login from {{ $labels.host }}
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}PostgreSQL refuses the application's login from {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             PostgreSQL refuses the login in a host's settings, or its certificate is not trusted. `status` shows the
@@ -156,7 +162,8 @@ groups:
         for: 90s
         labels: {severity: critical, code: broker_login_refused}
         annotations:
-          summary: RabbitMQ refuses the application's login from {{ $labels.host }}
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}RabbitMQ refuses the application's login from {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             RabbitMQ refuses the login in a host's settings, or its certificate is not trusted. `status` shows the
@@ -168,7 +175,8 @@ groups:
         for: 90s
         labels: {severity: warning, code: cache_login_refused}
         annotations:
-          summary: Valkey refuses the application's login from {{ $labels.host }}
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}Valkey refuses the application's login from {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             Valkey refuses the login in a host's settings, or its certificate is not trusted. `status` shows the

@@ -4,11 +4,17 @@ groups:
   - name: bulkhead-caches
     rules:
       - alert: CacheNoPrimary
-        expr: max by (environment) (haproxy_backend_active_servers{proxy="valkey"}) == 0
+        expr: |
+          max by (environment, application) (
+            label_replace(
+              haproxy_backend_active_servers{proxy=~"valkey.*"}, "application", "$1", "proxy", "valkey-(.+)"
+            )
+          ) == 0
         for: 1m
         labels: {severity: warning, code: cache_no_primary}
         annotations:
-          summary: The cache has no primary
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}The cache has no primary
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             No load balancer finds a primary of the cache, for longer than a failover takes. The primary's lease is in
@@ -17,11 +23,12 @@ groups:
           runbook_url: docs/alerts.md#cachenoprimary
 
       - alert: CacheSplitBrain
-        expr: sum by (environment) (bulkhead_cache_primary) > 1
+        expr: sum by (environment, application) (bulkhead_cache_primary) > 1
         for: 1m
         labels: {severity: warning, code: cache_split_brain}
         annotations:
-          summary: The cache has {{ $value }} primaries
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}The cache has {{ $value }} primaries
           command: bulkhead --environment {{ $labels.environment }} logs caches --unit valkey-watch
           description: >-
             Several members of the cache are primaries. valkey-watch should demote the one without the lease, so check
@@ -53,11 +60,12 @@ groups:
           runbook_url: docs/alerts.md#cacheunresponsive
 
       - alert: CacheReplicaUnsynced
-        expr: bulkhead_cache_in_sync == 0 and on (environment) bulkhead_cache_primary == 1
+        expr: bulkhead_cache_in_sync == 0 and on (environment, application) bulkhead_cache_primary == 1
         for: 5m
         labels: {severity: warning, code: cache_replica_unsynced, operations: suppress}
         annotations:
-          summary: "{{ $labels.host }} does not have the data of the cache's primary"
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}{{ $labels.host }} does not have the data of the cache's primary
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --unit valkey-server
           description: A replica of the cache is not in sync, so a failover would lose the cache's contents.
           runbook_url: docs/alerts.md#cachereplicaunsynced

@@ -4,11 +4,12 @@ groups:
   - name: bulkhead-load-balancers
     rules:
       - alert: EndpointFailing
-        expr: max by (environment, name) (bulkhead_endpoint_up) == 0
+        expr: max by (environment, application, name) (bulkhead_endpoint_up) == 0
         for: 1m
         labels: {severity: critical, code: endpoint_failing}
         annotations:
-          summary: The public address {{ $labels.name }} does not serve
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}The public address {{ $labels.name }} does not serve
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             No monitor gets a good response to the health check through a public address. `status` makes the same

@@ -31,7 +31,8 @@ groups:
         for: 90s
         labels: {severity: critical, code: uploads_login_refused}
         annotations:
-          summary: The object store refuses the application's key from {{ $labels.host }}
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}The object store refuses the application's key from {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             The key in a host's settings does not work. After a password rotation, converge all hosts.

@@ -20,10 +20,10 @@ groups:
       # Only a queue's leader reports it, so all brokers must respond.
       - alert: QueueMissing
         expr: |
-          count by (environment, queue) (bulkhead_queue_time_limit_seconds)
+          count by (environment, application, queue) (bulkhead_queue_time_limit_seconds)
           unless on (environment, queue) rabbitmq_detailed_queue_consumers
           unless on (environment) up{job="rabbitmq_queues"} == 0
-          unless on (environment) bulkhead_release_info{release=""}
+          unless on (environment, application) bulkhead_release_info{release=""}
         for: 5m
         labels: {severity: critical, code: queue_missing}
         annotations:
@@ -67,7 +67,7 @@ groups:
       - alert: QueueUnlisted
         expr: |
           max by (environment, queue) (
-            rabbitmq_detailed_queue_messages_ready{queue!~"dead_letters|celery_delayed_.*"} > 0
+            rabbitmq_detailed_queue_messages_ready{queue!~"(.+[.])?(dead_letters|celery_delayed_.*)"} > 0
             and rabbitmq_detailed_queue_consumers == 0
           )
           and on (environment) bulkhead_queue_time_limit_seconds
@@ -87,7 +87,8 @@ groups:
         for: 1m
         labels: {severity: warning, code: worker_down, operations: suppress}
         annotations:
-          summary: The worker of queue {{ $labels.name }} is not running on {{ $labels.host }}
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}The worker of queue {{ $labels.name }} is not running on {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --queue {{ $labels.name }}
           description: >-
             A queue's worker is not running on a host that is not drained. If it was stopped by hand, `bulkhead undrain
@@ -109,17 +110,19 @@ groups:
         for: 4h
         labels: {severity: warning, code: worker_drained, operations: suppress}
         annotations:
-          summary: "{{ $labels.host }} is still drained"
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}{{ $labels.host }} is still drained
           command: bulkhead --environment {{ $labels.environment }} undrain {{ $labels.host }}
           description: A worker host is drained. Undrain it, or silence the alert if the work goes on.
           runbook_url: docs/alerts.md#workerdrained
 
       - alert: SchedulerInactive
-        expr: max by (environment) (bulkhead_lease_held{kind="beat"}) == 0
+        expr: max by (environment, application) (bulkhead_lease_held{kind="beat"}) == 0
         for: 2m
         labels: {severity: warning, code: scheduler_inactive}
         annotations:
-          summary: Scheduled jobs do not run
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}Scheduled jobs do not run
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             No host that reports metrics holds the scheduler's lease. The lease is in etcd, so check that first.
@@ -130,17 +133,19 @@ groups:
         for: 2m
         labels: {severity: warning, code: scheduler_down, operations: suppress}
         annotations:
-          summary: The scheduler is not running on {{ $labels.host }}
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}The scheduler is not running on {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --errors
           description: The scheduler is not running on a worker host, so that host cannot take over the schedule.
           runbook_url: docs/alerts.md#schedulerdown
 
       - alert: ProcessInactive
-        expr: max by (environment, name) (bulkhead_lease_held{kind="singles"}) == 0
+        expr: max by (environment, application, name) (bulkhead_lease_held{kind="singles"}) == 0
         for: 2m
         labels: {severity: warning, code: process_inactive}
         annotations:
-          summary: Process {{ $labels.name }} runs on no host
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}Process {{ $labels.name }} runs on no host
           command: bulkhead --environment {{ $labels.environment }} logs workers --errors
           description: >-
             A command that must run once in the cluster runs on no host that reports metrics. It keeps failing, or etcd
@@ -152,7 +157,8 @@ groups:
         for: 2m
         labels: {severity: warning, code: process_down, operations: suppress}
         annotations:
-          summary: Process {{ $labels.name }} is not running on {{ $labels.host }}
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}Process {{ $labels.name }} is not running on {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --errors
           description: >-
             A long-running command is not running on a host. If it was stopped by hand, `bulkhead undrain HOST` starts
@@ -164,7 +170,8 @@ groups:
         for: 5m
         labels: {severity: warning, code: timer_stopped, operations: suppress}
         annotations:
-          summary: Timer {{ $labels.timer }} is stopped on {{ $labels.host }}
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}Timer {{ $labels.timer }} is stopped on {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: A timer of the application is stopped on a host. `status` shows the command that starts it.
           runbook_url: docs/alerts.md#timerstopped
@@ -174,7 +181,8 @@ groups:
         for: 2m
         labels: {severity: warning, code: timer_interrupted}
         annotations:
-          summary: The last run of timer {{ $labels.timer }} on {{ $labels.host }} was interrupted
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}The last run of timer {{ $labels.timer }} on {{ $labels.host }} was interrupted
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             A timer's last run did not finish, and is not repeated. Run its command with `bulkhead app.run` if it cannot

@@ -58,6 +58,11 @@ class ServicePeriod:
     until: float
 
 
+def _owner(pool: str) -> str:
+    """The name of the additional application that has the pool, or ""."""
+    return pool.rpartition(".")[0]
+
+
 class TrafficWatch:
     """Reads the logs once a second at most, however many threads use it."""
 
@@ -65,6 +70,7 @@ class TrafficWatch:
         self._source = source
         self._pools = [pool.name for pool in pools]
         self._http_pools = [pool.name for pool in pools if pool.paths]
+        self._owner = _owner(pools[0].name) if pools else ""
         self._reading = threading.Lock()
         self._read_at = 0.0
         self._requests: list[Request] = []
@@ -74,7 +80,8 @@ class TrafficWatch:
         """Returns all requests so far."""
         with self._reading:
             if self._source is not None and time.monotonic() - self._read_at >= READ_SECONDS:
-                self._requests = [*self._requests, *self._source.read()][-KEPT_REQUESTS:]
+                own = (request for request in self._source.read() if _owner(request.pool) == self._owner)
+                self._requests = [*self._requests, *own][-KEPT_REQUESTS:]
                 self._read_at = time.monotonic()
             return self._requests
 

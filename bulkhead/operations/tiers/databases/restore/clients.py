@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 
 from bulkhead.cluster.connections import Connections, Result
-from bulkhead.cluster.history import ROLLOUTS, Entry
+from bulkhead.cluster.history import ROLLOUTS, Entry, of_application
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.patroni import PSQL
 from bulkhead.cluster.programs import Program
@@ -22,7 +22,7 @@ from bulkhead.status import facts
 
 APPLIED = """\
 SELECT app || '.' || name FROM django_migrations WHERE applied > to_timestamp({at}) ORDER BY applied, id"""
-FLUSH = Program("valkey-member") + " call {} ASYNC"
+FLUSH = Program("valkey-member") + "{} call {} ASYNC"
 SECONDS = 20.0
 # Load balancers find the new primary within seconds.
 LOGIN_SECONDS = 60.0
@@ -34,6 +34,16 @@ def migrations_since(
 ) -> list[str]:
     """The migrations since `at`: from Django's table, which includes those run outside a deploy, or else from
     the ledger."""
+    return [
+        f"{own.application_name}: {migration}" if inventory.has_several else migration
+        for own in inventory.per_application
+        for migration in _migrations(own, connections, host, at, of_application(past, own.suffix))
+    ]
+
+
+def _migrations(
+    inventory: Inventory, connections: Connections, host: str, at: float, past: Sequence[Sequence[Entry]]
+) -> list[str]:
     command = f"{PSQL} {shlex.quote(str(inventory.application.get('name', '')))}"
     try:
         query = APPLIED.format(at=at)
@@ -65,8 +75,15 @@ def _lines(output: str) -> list[str]:
 def clear_cache(inventory: Inventory, connections: Connections, actions: Actions) -> bool:
     """Returns whether the cache's primary was flushed. Replicas refuse the command, and follow the
     primary."""
+    flushed = [_flush(own, connections, actions) for own in inventory.per_application if own.hosts("caches")]
+    return bool(flushed) and all(flushed)
+
+
+def _flush(inventory: Inventory, connections: Connections, actions: Actions) -> bool:
     # Queued jobs are kept, like those in the brokers.
-    flush = FLUSH.format("FLUSHDB" if inventory.application.get("job_queue") else "FLUSHALL")
+    flush = FLUSH.format(
+        inventory.suffix, "FLUSHDB" if inventory.application.get("job_queue") else "FLUSHALL"
+    )
     results = connections.map_hosts(
         inventory.hosts("caches"), lambda host: actions.run(host, flush, timeout_seconds=SECONDS)
     )
@@ -113,6 +130,16 @@ def record_release(
     say: Callable[[str], None],
 ) -> None:
     """Records the running release, because the restored database may name an earlier one."""
+    for own in inventory.per_application:
+        _record_release(own, connections, past, say)
+
+
+def _record_release(
+    inventory: Inventory,
+    connections: Connections,
+    past: Sequence[Sequence[Entry]],
+    say: Callable[[str], None],
+) -> None:
     servers = facts.probe_hosts(inventory, connections, inventory.hosts("app_servers"), patient=True).values()
     release = next((node.release.current for node in servers if node.release and node.release.current), None)
     if release is not None:

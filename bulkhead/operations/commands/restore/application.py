@@ -1,0 +1,63 @@
+"""`bulkhead db.restore --app`: point-in-time recovery of one database, while the others keep serving.
+
+pgBackRest restores only whole clusters. So this loads a dump of a temporary copy, as `db.copy` does.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bulkhead.cluster.connections import Connections
+from bulkhead.config.inventory import Inventory
+from bulkhead.errors import FailedError, SettingsError
+from bulkhead.operations.commands.restore import fill
+from bulkhead.operations.commands.restore.fill_hosts import SourceEnvironment, TargetEnvironment
+from bulkhead.operations.skeleton.moment import moment_of
+from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.databases.restore import clients
+
+
+def is_meant(inventory: Inventory, to: str | None, *, all_apps: bool) -> bool:
+    """Whether to restore one application instead of the cluster. Raises SettingsError if that is unclear."""
+    if to is None or all_apps or not inventory.has_several:
+        return False
+    if inventory.whole is None:
+        raise inventory.ambiguous(
+            "Add --app NAME to restore one, or --all-apps to rewind all of them, with downtime."
+        )
+    if to == "latest":
+        raise SettingsError("--app needs a time, not `latest`.", hint="Example: --to '10 min ago'")
+    return True
+
+
+def operate(operation: Operation, connections: Connections, to: str) -> None:
+    inventory, name = operation.inventory, operation.inventory.application_name
+    with operation.locked(connections) as actions:
+        source = SourceEnvironment(name, inventory, connections, actions)
+        plan = source.plan(to)
+        target = TargetEnvironment(inventory, connections, actions)
+        old = target.inspect()
+        fill.require_no_replication(old, name)
+        operation.say(f"Restore the database of {name} to {plan.moment}")
+        for line in fill.plan_lines(plan, source, target, old)[1:]:
+            operation.say(line)
+        others = ", ".join(other for other in inventory.application_names if other != name)
+        operation.say(f"  unchanged   {others}")
+        if not operation.confirm(f"Discard the later data of {name}?", answer=name):
+            return
+        # With an absolute time, for the command that repeats an interrupted run.
+        operation = replace(operation, name=f"db.restore --to '{plan.moment.typed}'")
+        with operation.record(target=plan.order.target) as record:
+            new = fill.Fill(operation, source, target, plan, record).run(old)
+            operation.say(f"To undo this: bulkhead db.restore --to '{moment_of(target.swapped_at).typed}'")
+            is_flushed = not inventory.hosts("caches") or clients.clear_cache(inventory, connections, actions)
+            target.resume()
+            if not is_flushed:
+                raise FailedError(
+                    f"{name} is restored, but its cache was not flushed, and may have later data.",
+                    hint="See why: bulkhead status",
+                )
+    operation.say(f"Restored {name} to {plan.moment}. Its uploads and queued tasks are unchanged.")
+    if old.migrations != new.migrations:
+        for line in fill.migration_lines(old, new, inventory.application.get("migrate") or ()):
+            operation.say(line)

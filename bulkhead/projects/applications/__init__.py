@@ -1,0 +1,1 @@
+"""`bulkhead app.add`, `app.remove` and `app.delete`."""

@@ -1,0 +1,145 @@
+"""`bulkhead app.add`: describes an additional application in the environment. It contacts no host."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import textwrap
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from bulkhead.config import places, secrets, uploads
+from bulkhead.config.applications import MAX_SLOT, VARIABLE
+from bulkhead.config.inventory import Inventory, load
+from bulkhead.config.problem import listed
+from bulkhead.errors import SettingsError
+from bulkhead.operations.skeleton import playbooks
+from bulkhead.preflight.applications import name_problem
+from bulkhead.projects import layout
+from bulkhead.projects.applications.yaml_file import YamlFile, defining
+from bulkhead.projects.files import secrets_path
+from bulkhead.projects.inspection import run as inspection
+from bulkhead.projects.inspection.overlay import DIRECTORY as OVERLAY
+from bulkhead.projects.new.options import domains
+
+
+def operate(
+    where: str, *, domain: str | None, name: str | None, ref: str | None, directory: str | None
+) -> None:
+    if not domain:
+        raise SettingsError(
+            "An additional application needs a domain.", hint="Add --domain blog.example.org."
+        )
+    public_names, before, (vault, is_lab) = domains(domain), load(), secrets_path()
+    file = defining(VARIABLE) or vault.with_name(f"{VARIABLE}.yml")
+    entries, files = YamlFile(file), {}
+    if is_copy := where in before.application_names:
+        if ref or directory:
+            raise SettingsError(f"A copy has the source of {where}.", hint="Omit --ref and --directory.")
+        name, described = name or f"{where}_staging", before.for_application(where).application
+        text = _copy(before, where, entries)
+        text += f"database_copy_from: [{where}]  # lets `db.copy` replace its data\n"
+    else:
+        inspected = inspection.files_for(places.project(), where, ref=ref, directory=directory)
+        text = inspected[inspection.FILE].removeprefix("---\n")
+        described = yaml.safe_load(text)["application"]
+        name = name or str(described["name"])
+        text = text.replace(f"  overlay: {OVERLAY}\n", f"  overlay: {OVERLAY}-{name}\n")
+        for source in filter(re.compile(f"{OVERLAY}/").match, inspected):
+            files[places.project() / source.replace(OVERLAY, f"{OVERLAY}-{name}", 1)] = inspected[source]
+    slot = _free_slot(before, name)
+    if changed := [path for path in files if path.exists() and path.read_text() != files[path]]:
+        print(f"Keeping {listed(map(str, changed))}.")
+        files = {path: files[path] for path in files if path not in changed}
+    text = f"public_names: {layout.inline(public_names)}\n{text}"
+    text = f"slot: {slot}  # sets its user id and ports: never change it\n{text}"
+    if not before.variables.get(VARIABLE):
+        entries.set(f"{VARIABLE}:  # docs/several-applications.md", VARIABLE)
+    entries.set(f"{layout.inline([name])[1:-1]}:\n{textwrap.indent(text, '  ')}", VARIABLE, name)
+    entries.set("", VARIABLE, name, "application", "name")
+    if not is_copy and "caches" not in layout.groups_for(described):
+        entries.set("cache: false", VARIABLE, name, "application", "cache")
+    for pool in described.get("pools", {}) if is_copy else ():
+        with contextlib.suppress(SettingsError):  # preflight names a port that is left
+            entries.set("", VARIABLE, name, "application", "pools", pool, "port")
+    groups = _missing_groups(before, described)
+    files |= {file: entries.text, **_hosts_file(vault.parents[2] / "hosts.yml", before, groups)}
+    try:
+        for path, content in files.items():
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content.encode())
+        os.environ.update(places.ansible_environment())
+        secrets.make(vault, vault=not is_lab)
+    except OSError as error:
+        raise SettingsError(f"Cannot write {error.filename}: {error.strerror}.") from None
+    print(
+        f"Added {name} to {file}. Read its comments.", *_changes(before, load(), groups), sep="\n", flush=True
+    )
+    try:
+        playbooks.check()
+    except SettingsError as error:
+        error.hint = f"Correct the entry of {name}, or delete it. Then run: bulkhead check"
+        raise
+    print(f"\nPoint DNS for {listed(public_names)} at {listed(before.public_addresses)}. Then run:")
+    print("  bulkhead converge", f"  bulkhead deploy --app {name}", sep="\n")
+    if is_copy:
+        print(f"  bulkhead db.copy --app {name} --from {where}")
+    if not before.has_several:
+        print(f"Commands for {before.application_name} now need --app too, also in CI and scripts.")
+
+
+def _copy(inventory: Inventory, name: str, entries: YamlFile) -> str:
+    """The text of an application's description and settings."""
+    variables = ("application", "application_environment")
+    if name != inventory.application_name:
+        return "".join(entries.entry(VARIABLE, name, variable) for variable in variables)
+    return "".join(YamlFile(file).entry(variable) for variable in variables if (file := defining(variable)))
+
+
+def _free_slot(inventory: Inventory, name: str) -> int:
+    entries = inventory.variables.get(VARIABLE) or {}
+    if problem := "it exists already" if name in entries else name_problem(name, inventory.application_name):
+        raise SettingsError(f"Cannot add {name}: {problem}.", hint="Choose another name with --name.")
+    taken = [entry.get("slot") for entry in entries.values() if isinstance(entry, Mapping)]
+    if not (free := [slot for slot in range(1, MAX_SLOT + 1) if slot not in taken]):
+        raise SettingsError(f"A cluster has at most {MAX_SLOT} additional applications.")
+    return free[0]
+
+
+def _missing_groups(inventory: Inventory, described: Mapping[str, Any]) -> list[str]:
+    """The tiers that it needs, if the cluster is so small that they can only go on every host."""
+    count, needed = len(inventory.everyone), layout.groups_for(described)
+    needed += [uploads.GROUP] if layout.can_use_object_store(described, count) else []
+    return [group for group in needed if not inventory.hosts(group) and count in layout.HOST_COUNTS]
+
+
+def _hosts_file(file: Path, inventory: Inventory, groups: list[str]) -> dict[Path, str]:
+    if not groups:
+        return {}
+    hosts = YamlFile(file)
+    parents = ("all", "children") if hosts.entry("all", "children") else ()
+    for group in groups:
+        hosts.set(f"{group}: {{hosts: {{{', '.join(inventory.everyone)}}}}}", *parents, group)
+    return {file: hosts.text}
+
+
+def _changes(before: Inventory, after: Inventory, groups: list[str]) -> Iterator[str]:
+    """New tiers and limits. Pools and queues without a limit of their own divide the memory again."""
+    if groups:
+        yield f"  new tiers on every host: {', '.join(groups)}"
+    old = dict(_limits(before))
+    for name, limit in _limits(after):
+        if old.get(name) != limit:
+            yield f"  {name}: {limit}" + (f" (was {old[name]})" if name in old else "")
+
+
+def _limits(inventory: Inventory) -> Iterator[tuple[str, str]]:
+    for own in inventory.per_application:
+        for kind, count in (("pool", "workers"), ("queue", "concurrency")):
+            for name, entry in (own.application.get(f"{kind}s") or {}).items():
+                limit = f"{entry.get('memory_megabytes')} MB, {count} {entry.get(count)}"
+                yield f"{own.application_name}, {kind} {name}", limit

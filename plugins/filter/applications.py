@@ -1,0 +1,34 @@
+"""Functions of bulkhead/config/applications.py as filters."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from jinja2 import pass_context
+
+from bulkhead.config import applications
+from bulkhead.config.defaults import completed
+from bulkhead.config.schema import plain
+from bulkhead.config.tiers import application_units
+
+
+@pass_context
+def in_scope(context: Any, variable: str) -> Any:
+    """The variable's value for the application that `application_scope` names."""
+    return applications.OVERLAY[variable](applications.Entry(context[applications.SCOPE], context))
+
+
+def application_names(entries: Any, *, removed: bool = False) -> list[str]:
+    return applications.names({applications.VARIABLE: entries}, removed=removed)
+
+
+def with_additional(first: Any, entries: Any) -> list[dict[str, Any]]:
+    descriptions = applications.descriptions({"application": first, applications.VARIABLE: entries})
+    return [{"pooling": None, "cache": None, **completed(plain(description))} for description in descriptions]
+
+
+class FilterModule:
+    def filters(self) -> dict[str, Callable[..., Any]]:
+        functions = (in_scope, with_additional, application_names, application_units, applications.has_cache)
+        return {function.__name__: function for function in functions}

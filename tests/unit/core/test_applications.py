@@ -1,0 +1,186 @@
+"""Several applications: the overlay, `--app`, status, the ledger, and what hosts reserve."""
+
+from dataclasses import replace
+
+import pytest
+import yaml
+from cluster_fakes import facts, gone, inventory
+
+from bulkhead.cli.arguments import normalized
+from bulkhead.cli.selection import select
+from bulkhead.cluster import history
+from bulkhead.config import applications, secrets
+from bulkhead.config.inventory import store_of
+from bulkhead.config.places import FILES
+from bulkhead.errors import SettingsError
+from bulkhead.node.application import applications as on_host
+from bulkhead.node.errors import Refusal
+from bulkhead.operations.commands.logs.query import Options, query_of
+from bulkhead.operations.commands.restore.application import is_meant
+from bulkhead.operations.commands.restore.fill import load_source
+from bulkhead.preflight.applications import name_problem
+from bulkhead.projects.applications.yaml_file import YamlFile
+from bulkhead.status.view import view
+from bulkhead.terminal import screen
+
+DESCRIPTION = {"source": ".", "wsgi": "site.wsgi:application"}
+BLOG = {
+    "slot": 2,
+    "public_names": ["blog.example"],
+    "application": DESCRIPTION,
+    "database_copy_from": ["shop"],
+}
+
+
+def cluster(blog=BLOG, **variables):
+    return inventory(
+        application={"name": "shop", **DESCRIPTION},
+        applications={"blog": blog},
+        node_memory_megabytes=4352,
+        **variables,
+    )
+
+
+@pytest.fixture(autouse=True)
+def _restore_the_selection(monkeypatch):
+    monkeypatch.setattr(screen, "_application", "")
+
+
+def test_ansible_overlays_the_same_variables():
+    tasks = yaml.safe_load((FILES / "playbooks/tasks/application.yml").read_text())
+    assert tasks[1]["vars"] == {name: f"{{{{ '{name}' | in_scope }}}}" for name in applications.OVERLAY}
+
+
+def test_additional_application_inherits_no_secret():
+    private = {name: {"KEY": "of shop"} for name in ("application_secrets", "builder_secrets", "uploads_s3")}
+    whole = cluster(postgres_application_password="of shop", application_password_blog="seed", **private)
+    blog = whole.for_application("blog")
+    assert "of shop" not in str(blog.variables)
+    assert blog.variables["postgres_application_password"] != blog.variables["valkey_application_password"]
+    assert store_of(blog) != store_of(whole)
+
+
+def test_rotation_replaces_its_password_and_keeps_its_secrets():
+    before = secrets.complete({}, "test", ["KEY"], "-blog")
+    after = secrets.rotated(before)
+    assert after["application_password_blog"] != before["application_password_blog"]
+    assert after["application_secrets_blog"] == before["application_secrets_blog"] != {}
+
+
+@pytest.mark.parametrize(
+    ("blog", "limits"),
+    [
+        (BLOG, [1024, 1024]),
+        (BLOG | {"application": DESCRIPTION | {"pools": {"web": {"memory_megabytes": 512}}}}, [1536, 512]),
+        (BLOG | {"removed": True}, [2048]),
+    ],
+)
+def test_applications_divide_the_memory(blog, limits):
+    assert [
+        own.application["pools"]["web"]["memory_megabytes"] for own in cluster(blog).per_application
+    ] == limits
+
+
+@pytest.mark.parametrize("command", screen.OF_ONE_APPLICATION)
+def test_command_never_guesses(command):
+    with pytest.raises(SettingsError, match="shop, blog"):
+        select(command, None, cluster())
+    assert select(command, "blog", cluster()).application_name == "blog"
+    assert select(command, None, cluster(BLOG | {"removed": True})).application_name == "shop"
+
+
+def test_restore_needs_an_application_or_all():
+    with pytest.raises(SettingsError, match="--all-apps"):
+        is_meant(cluster(), "12:00", all_apps=False)
+    assert is_meant(cluster().for_application("shop"), "12:00", all_apps=False)
+    assert not is_meant(cluster(), "12:00", all_apps=True)
+
+
+def test_data_is_copied_only_in_the_allowed_direction():
+    assert load_source(cluster().for_application("blog"), "shop").application_name == "shop"
+    with pytest.raises(SettingsError, match="database_copy_from"):
+        load_source(cluster().for_application("shop"), "blog")
+
+
+def test_app_option_may_precede_the_command():
+    assert normalized(["--app", "blog", "deploy", "-y"]) == ["deploy", "--app=blog", "-y"]
+
+
+@pytest.mark.parametrize(
+    ("hint", "expected"),
+    [
+        (
+            "bulkhead rollback  # or bulkhead deploy",
+            "bulkhead rollback --app blog  # or bulkhead deploy --app blog",
+        ),
+        ("bulkhead dead-letters.retry", "bulkhead dead-letters.retry --app blog"),
+        ("bulkhead deploy --app shop", "bulkhead deploy --app shop"),
+        ("bulkhead converge", "bulkhead converge"),
+    ],
+)
+def test_hints_name_the_application(hint, expected):
+    assert screen.with_application(hint, "blog") == expected
+
+
+def test_deploy_of_another_application_does_not_close_an_interrupted_one():
+    began = {"operation": "deploy", "event": "began", "by": "me", "at": "now"}
+    interrupted = [began | {"application": "blog", "suffix": "-blog"}]
+    operations = [interrupted, [began, began | {"event": "ended", "result": "done"}]]
+    assert not history.left_by(history.of_application(operations, "")).open
+    left = history.left_by(history.of_application(operations, "-blog"))
+    assert left.open
+    assert left.again.startswith("bulkhead rollback --app blog")
+
+
+def test_status_reports_hosts_once_and_pools_by_application():
+    shared = facts(db3=gone("db3"))  # the load balancers have no pool of blog
+    report = view(cluster(), replace(shared, additional={"blog": shared}))
+    findings = [(finding.code, finding.subject) for finding in report.findings]
+    assert findings.count(("host_unreachable", "db3")) == 1
+    assert [subject for code, subject in findings if code == "pool_down"] == ["blog.web"]
+    assert list(report.data()["applications"]) == ["shop", "blog"]
+    assert "applications" not in view(inventory(), shared).data()
+
+
+def test_logs_accept_the_pool_as_alerts_name_it():
+    query = query_of(cluster(), Options(pool="blog.web"), 0)
+    assert (query.pool, query.units) == ("blog.web", ("blog-web",))
+
+
+@pytest.mark.parametrize(
+    "name", ["shop", "shop_2", "Blog", "my-blog", "blog_", "postgresql", "root", "a" * 25]
+)
+def test_name_is_refused(name):
+    assert name_problem(name, "shop")
+
+
+def test_host_refuses_foreign_files_and_a_used_slot(tmp_path, monkeypatch):
+    monkeypatch.setattr(on_host, "SLOTS", tmp_path / "slots")
+    monkeypatch.setattr(on_host, "DIRECTORIES", (f"{tmp_path}/{{}}",))
+    on_host.reserve("blog", "1", dry_run=False)
+    for name in ("blog", "wiki"):
+        (tmp_path / name).mkdir()
+    on_host.reserve("blog", "1", dry_run=False)
+    for name, slot in (("wiki", "2"), ("forum", "1"), ("blog", "2")):
+        with pytest.raises(Refusal):
+            on_host.reserve(name, slot, dry_run=False)
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+def test_editing_keeps_comments_and_line_endings(tmp_path, newline):
+    file = tmp_path / "file.yml"
+    file.write_text(
+        "top:\n    a:  # first\n        x: 1\n    # about b\n    b:\n        x: 2\nlast: 3", newline=newline
+    )
+    edited = YamlFile(file)
+    edited.set("y: 4", "top", "b", "y")
+    edited.set("", "top", "a")
+    assert edited.text.split(newline) == [
+        "top:",
+        "    # about b",
+        "    b:",
+        "        x: 2",
+        "        y: 4",
+        "last: 3",
+        "",
+    ]
