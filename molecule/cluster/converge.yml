@@ -20,8 +20,9 @@
 
     - name: Deploy
       ansible.builtin.command:
-        argv: [fab, deploy, --yes, --bake, "0"] # there is no traffic to watch yet
+        argv: [fab, deploy, --yes, --bake, "0", --app, "{{ item }}"] # there is no traffic to watch yet
         chdir: "{{ playbook_dir }}/../.."
+      loop: "{{ [application.name] + additional_applications }}"
       register: cluster_deploy
       changed_when: cluster_deploy.stdout is not search('Nothing (was changed|to do)')
       when: not ansible_check_mode

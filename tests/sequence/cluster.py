@@ -7,6 +7,8 @@ import os
 import shlex
 import subprocess
 import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -41,6 +43,15 @@ class Cluster:
         self.release = Release(self.deployed_release_id(), self.read("/")["edition"])
         self.previous_release: Release | None = None
         self.is_rolled_back = False
+        # The same cluster, as the users of each additional application see it.
+        self.applications = [self, *map(Cluster, inventory.per_application[1:])]
+
+    @contextmanager
+    def write_load(self) -> Iterator[None]:
+        with ExitStack() as stack:
+            for own in self.applications:
+                stack.enter_context(own.site.write_load(own.model.writes))
+            yield
 
     def log(self, text: str) -> None:
         with self.log_file.open("a") as file:
@@ -74,7 +85,8 @@ class Cluster:
         return status
 
     def deployed_release_id(self) -> str:
-        (release_id,) = {host["current"] for host in self.healthy_status()["releases"]}
+        own = self.healthy_status()["applications"][self.inventory.application_name]
+        (release_id,) = {host["current"] for host in own["releases"]}
         return str(release_id)
 
     def primary(self) -> str:
@@ -121,6 +133,8 @@ class Cluster:
         requested = time.time()
         violations = self.model.violations(self.read("/rows"), requested, time.time())
         assert not violations, f"wrong rows: {violations}\nrestores: {self.model.restores}"
+        for additional in self.applications[1:]:
+            additional.verify()
 
 
 def _execute(*command: str) -> subprocess.CompletedProcess[str]:

@@ -20,7 +20,7 @@ def deploy(cluster: Cluster) -> None:
     edition_file = cluster.state_directory / "journal/edition"
     edition = int(edition_file.read_text()) + 1
     edition_file.write_text(f"{edition}\n")
-    cluster.bulkhead("deploy", "--bake", "0", "--yes")
+    cluster.bulkhead("deploy", "--app=journal", "--bake", "0", "--yes")
     cluster.previous_release = cluster.release
     cluster.release = Release(cluster.deployed_release_id(), edition)
     cluster.is_rolled_back = False
@@ -30,7 +30,7 @@ def rollback(cluster: Cluster) -> None:
     target = cluster.previous_release
     assert target
     # A second rollback in a row has to name its release.
-    cluster.bulkhead("rollback", *([target.id] if cluster.is_rolled_back else []), "--yes")
+    cluster.bulkhead("rollback", "--app=journal", *([target.id] if cluster.is_rolled_back else []), "--yes")
     cluster.previous_release, cluster.release = cluster.release, target
     cluster.is_rolled_back = True
 
@@ -107,11 +107,16 @@ def restore(cluster: Cluster, position: str) -> None:
     """Restores to a position in the sequence: 3.25 is a quarter of the way through step 3."""
     index, fraction = divmod(float(position), 1)
     start, end = cluster.step_starts[int(index) : int(index) + 2]
-    target = cluster.model.restorable_time(start + fraction * (end - start))
+    target = start + fraction * (end - start)
+    while (later := max(own.model.restorable_time(target) for own in cluster.applications)) > target:
+        target = later
     started = time.time()
-    cluster.bulkhead("db.restore", "--to", f"{datetime.fromtimestamp(target, UTC):%F %T.%f} UTC", "--yes")
-    cluster.wait_for_write()
-    cluster.model.record_restore(target, started)
+    cluster.bulkhead(
+        "db.restore", "--all-apps", "--to", f"{datetime.fromtimestamp(target, UTC):%F %T.%f} UTC", "--yes"
+    )
+    for own in cluster.applications:
+        own.wait_for_write()
+        own.model.record_restore(target, started)
 
 
 def _erase(cluster: Cluster, host: str) -> str:

@@ -51,7 +51,7 @@ def test_cluster_is_healthy_and_has_the_right_rows_after_each_step(name: str) ->
     cluster = Cluster(load())
     cluster.log(f"SEQUENCE {name}: {' '.join(map(str, steps))}")
     try:
-        with cluster.site.write_load(cluster.model.writes):
+        with cluster.write_load():
             cluster.step_starts.append(time.time())
             first_backup(cluster)
             cluster.verify()

@@ -31,12 +31,12 @@ def test_recover_restores_the_rows_and_the_last_live_revision() -> None:
 
     (source / "NOTES").write_text("A change, so that this commit is a new release.\n")
     commit()
-    cluster.bulkhead("deploy", "--bake", "0", "--yes")
+    cluster.bulkhead("deploy", "--app=journal", "--bake", "0", "--yes")
     release = cluster.deployed_release_id()
     first_backup(cluster)
-    with cluster.site.write_load(cluster.model.writes):
+    with cluster.write_load():
         cluster.wait_for_write()
-    rows = cluster.read("/rows")
+    rows = [sorted(own.read("/rows")) for own in cluster.applications]
     (source / "edition").write_text("0\n")
     (source / "journal/migrations/0002_fails.py").write_text(FAILING_MIGRATION)
     commit()
@@ -51,4 +51,4 @@ def test_recover_restores_the_rows_and_the_last_live_revision() -> None:
 
     assert cluster.deployed_release_id() == release
     assert cluster.read("/")["edition"] == cluster.release.edition
-    assert sorted(cluster.read("/rows")) == sorted(rows)
+    assert [sorted(own.read("/rows")) for own in cluster.applications] == rows

@@ -1,0 +1,3 @@
+---
+- name: Every tier and the first release
+  ansible.builtin.import_playbook: ../cluster/converge.yml

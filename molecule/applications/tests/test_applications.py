@@ -1,0 +1,251 @@
+"""`blog` joins `shop` on three hosts. Whatever happens to one, the other loses no row and no request."""
+
+import contextlib
+import json
+import shutil
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from bulkhead.config.inventory import load
+from bulkhead.errors import PartialError, RefusedError, RolledBackError
+from bulkhead.projects.applications.yaml_file import YamlFile
+from tests import lab_operator
+from tests.health_checked_site import HealthCheckedSite
+from tests.lab_operator import STATE, bulkhead, container, healthy_status, on, run, status, take_backup
+from tests.scenario import wait_until
+from tests.sequence.model import Model
+
+HOSTS = ("host1", "host2", "host3")
+ENTRIES = STATE / "inventory/group_vars/all/applications.yml"
+PAIRS = [("shop", "blog"), ("blog", "shop")]
+FAILOVER_SECONDS = 60  # docs/databases.md
+
+
+def site(name):
+    return HealthCheckedSite(load().for_application(name))
+
+
+def get(name, path, method="GET"):
+    client = site(name)
+    response, problem = client.attempt(method, path, client.addresses[0])
+    assert not problem, f"{name}{path}: {problem}"
+    return response
+
+
+@contextlib.contextmanager
+def writing(name, *, outage_seconds=0):
+    """Inserts rows during the block. None is lost, and requests fail only within the outage."""
+    model = Model(frozenset(get(name, "/rows")))
+    with site(name).checking() as client, client.write_load(model.writes):
+        wait_until(lambda: len(model.writes) > 1, 60, f"{name} takes writes")
+        yield
+    failed = [write.sent for write in model.writes if not write.is_acknowledged]
+    print(f"\n{name}: {len(failed)} of {len(model.writes)} writes failed")
+    assert not failed or failed[-1] - failed[0] < outage_seconds, list(map(time.ctime, failed))
+    assert not model.violations(get(name, "/rows"), time.time(), time.time())
+
+
+def store(name):
+    """Uses the application's queue, cache and uploads. Returns the key."""
+    key = uuid.uuid4().hex
+    get(name, f"/store/{key}", "POST")
+    wait_until(lambda: get(name, f"/stored/{key}")["cached"] == name, 60, "the task has run", poll_seconds=1)
+    assert get(name, get(name, f"/stored/{key}")["url"]) == name
+    return key
+
+
+def edit(text, *path):
+    (entries := YamlFile(ENTRIES)).set(text, "applications", "blog", *path)
+    ENTRIES.write_text(entries.text)
+
+
+def test_adding_an_application_loses_no_request():
+    if not ENTRIES.exists():
+        bulkhead("app.add", "shop", "--name", "blog", "--domain", "blog.example")
+    shutil.copytree(STATE / "shop", STATE / "blog", dirs_exist_ok=True)
+    edit(f"source: {STATE / 'blog'}", "application", "source")
+    edit('python: "3.12"', "application", "python")
+    with writing("shop"):
+        bulkhead("converge")
+        bulkhead("deploy", "--app", "blog", "--yes")
+    assert list(healthy_status()["applications"]) == ["shop", "blog"]
+    assert [get(name, "/stored/none")["python"] for name in ("shop", "blog")] == [13, 12]
+    assert get("blog", "/rows") == []
+
+
+@pytest.mark.parametrize(("name", "other"), PAIRS)
+def test_queues_cache_and_uploads_are_separate(name, other):
+    seen = get(other, f"/stored/{store(name)}")
+    assert (seen["cached"], seen["url"]) == (None, None)
+
+
+@pytest.mark.parametrize(("name", "other"), PAIRS)
+def test_users_cannot_read_the_other_applications_files(name, other):
+    builders = {"shop": "bulkhead-build", "blog": "blog-build"}
+    suffix = "-blog" if other == "blog" else ""
+    paths = [
+        f"/etc/{other}/environment",
+        f"/srv/{other}/releases",
+        f"/srv/{other}/build",
+        f"/run/{other}/web.sock",
+    ]
+    paths += [f"/var/lib/bulkhead-build{suffix}", f"/var/lib/request-buffer{suffix}", "/var/lib/valkey"]
+    paths += [f"/run/request-queue{suffix}/web.sock", f"/run/valkey{suffix}/valkey.sock"]
+    on("host3", f"ls -d {' '.join(paths)}")
+    for user in (name, builders[name]):
+        readable = (
+            f"for path in {' '.join(paths)}; do ! runuser -u {user} -- test -r $path || echo $path; done"
+        )
+        assert on("host3", readable) == ""
+
+
+@pytest.mark.parametrize(("name", "other"), PAIRS)
+def test_logins_are_refused_by_the_other_applications_services(name, other):
+    port, bucket = ("6380", "uploads-blog") if other == "blog" else ("6379", "uploads")
+    output = bulkhead("app.run", "--app", name, "python", "try_logins.py", other, port, bucket)
+    assert json.loads(output.splitlines()[-1]) == ["database", "broker", "cache", "uploads"]
+
+
+def test_each_has_limits_for_memory_and_connections():
+    for own in load().per_application:
+        name, megabytes = own.application_name, own.application["pools"]["web"]["memory_megabytes"]
+        assert int(on("host1", f"systemctl show --value -p MemoryMax '{name}-web@*'")) == megabytes * 2**20
+    query = "SELECT rolconnlimit FROM pg_roles WHERE rolname IN ('shop', 'blog'); SHOW max_connections"
+    shop, blog, total = map(int, on("host1", f'sudo -iu postgres psql -Atc "{query}"').split())
+    assert 0 < min(shop, blog) < shop + blog < total
+
+
+def test_metrics_and_logs_name_the_application():
+    metrics = on("host1", "cat /var/lib/prometheus/node-exporter/bulkhead-metrics-blog.prom")
+    assert 'bulkhead_pool_min_healthy{pool="blog.web",application="blog"} 1' in metrics
+    assert not [line for line in metrics.splitlines() if "collector_up{" in line and line.endswith(" 0")]
+    logs = bulkhead("logs", "--app", "blog", "--lines", "1000")
+    assert "blog-web" in logs
+    assert "shop-web" not in logs
+
+
+def test_maintenance_mode_closes_one_site():
+    with writing("shop"):
+        bulkhead("maintenance.on", "--app", "blog", "--yes")
+        client = site("blog")
+        assert client.attempt("GET", "/", "")[1].startswith("503")
+        assert "bulkhead maintenance.off --app blog" in [finding["hint"] for finding in status()["findings"]]
+        bulkhead("maintenance.off", "--app", "blog", "--yes")
+
+
+def test_bad_release_of_one_is_rolled_back():
+    views = STATE / "blog/journal/views.py"
+    views.write_text(views.read_text().replace("Row.objects.create(number=number)", "raise RuntimeError"))
+    try:
+        with writing("shop"), writing("blog", outage_seconds=300):
+            bulkhead("deploy", "--app", "blog", "--yes", exit_code=RolledBackError.exit_code)
+    finally:
+        shutil.copy(STATE / "shop/journal/views.py", views)
+    assert json.loads(bulkhead("ledger", "--json"))[-1]["result"] == "rolled back"
+
+
+def test_saturating_one_fails_no_request_of_the_other():
+    client = site("blog")
+    with writing("shop"), ThreadPoolExecutor(100) as pool:
+        problems = [
+            problem for _, problem in pool.map(lambda _: client.attempt("GET", "/slow", ""), range(200))
+        ]
+    assert any(problem.startswith("503") for problem in problems)
+
+
+def test_restoring_one_leaves_the_other_serving():
+    take_backup()
+    get("blog", "/rows/1", "POST")
+    rows, target = get("blog", "/rows"), int(time.time()) + 1
+    wait_until(lambda: time.time() > target + 1, 5, "the recovery target has passed")
+    get("blog", "/rows/2", "POST")
+    keys = {name: store(name) for name in ("shop", "blog")}
+    restore = ("db.restore", "--to", time.strftime("%F %T UTC", time.gmtime(target)))
+    with writing("shop"):
+        bulkhead(*restore, "--app", "blog", "--yes")
+        assert "every application: shop, blog" in bulkhead(*restore, "--all-apps", "--dry-run")
+    assert sorted(get("blog", "/rows")) == sorted(rows)
+    assert [get(name, f"/stored/{key}")["cached"] for name, key in keys.items()] == ["shop", None]
+    store("blog")  # its workers run again
+
+
+def test_staging_gets_a_copy_of_the_data():
+    rows = set(get("shop", "/rows"))
+    with writing("shop"):
+        bulkhead("db.copy", "--app", "blog", "--from", "shop", "--yes")
+    assert rows <= set(get("blog", "/rows"))
+    store("shop")
+    for host in HOSTS:
+        bulkhead("undrain", host, "--app", "blog", "--yes")
+
+
+def test_both_survive_the_primary_host_and_it_catches_up():
+    victim = status()["database"]["leader"]
+    if victim == "host3":  # the only builder
+        bulkhead("db.switchover", "--yes")
+        victim = status()["database"]["leader"]
+    with writing("shop", outage_seconds=FAILOVER_SECONDS), writing("blog", outage_seconds=FAILOVER_SECONDS):
+        run("podman", "kill", container(victim))
+        wait_until(
+            lambda: status()["database"]["leader"] not in (victim, None), 120, "failover", poll_seconds=3
+        )
+        (STATE / "blog/edition").write_text("1\n")
+        deploy = ("deploy", "--app", "blog", "--bake", "0", "--max-failed", "1", "--yes")
+        bulkhead(*deploy, exit_code=PartialError.exit_code)
+    lab_operator.create_machines()
+    healthy_status()
+    assert on(victim, "cat /srv/shop/current/app/edition /srv/blog/current/app/edition").split() == ["0", "1"]
+
+
+def test_rotation_loses_no_request():
+    with writing("shop"), writing("blog"):
+        bulkhead("secrets", "--rotate")
+        bulkhead("converge")
+    query = "SELECT rolname FROM pg_roles WHERE rolcanlogin AND rolname ~ '^(shop|blog)' ORDER BY 1"
+    assert on("host1", f'sudo -iu postgres psql -Atc "{query}"').split() == ["blog_2", "shop_2"]
+    store("blog")
+
+
+def test_patching_a_host_drains_both():
+    healthy_status()
+    with writing("shop"), writing("blog"):
+        bulkhead("patch", "host2", "--reboot", "--yes")
+    healthy_status()
+
+
+def test_recover_brings_both_back():
+    keys = {name: store(name) for name in ("shop", "blog")}
+    rows = {name: sorted(get(name, "/rows")) for name in keys}
+    take_backup()
+    bulkhead("volumes.backup", "--yes")
+    lab_operator.destroy("host2", "host3")
+    # Of host1, which has the backups, only those remain.
+    on("host1", "systemctl stop 'bulkhead-catch-up*' 'shop-*' 'blog-*'")
+    on("host1", "systemctl stop garage-proxy garage patroni etcd rabbitmq-server")
+    on("host1", "cd /var/lib; rm -rf garage/* postgresql/*/* etcd/* rabbitmq/mnesia/* /srv/shop /srv/blog")
+    on("host1", "rm /etc/systemd/system/*.wants/shop-* /etc/systemd/system/*.wants/blog-*")
+    lab_operator.create_machines()
+    bulkhead("recover", "--yes")
+    for name, key in keys.items():
+        assert sorted(get(name, "/rows")) == rows[name]
+        assert get(name, get(name, f"/stored/{key}")["url"]) == name
+
+
+def test_removal_keeps_the_data_until_it_is_deleted():
+    count = len(get("blog", "/rows"))
+    bulkhead("app.delete", "blog", "--yes", exit_code=RefusedError.exit_code)
+    with writing("shop"):
+        bulkhead("app.remove", "blog", "--yes")
+        for host in HOSTS:
+            assert on(host, "systemctl list-units --no-legend --type=service,socket,timer '*blog*'") == ""
+        assert on("host1", "sudo -iu postgres psql -Atc 'SELECT count(id) FROM journal_row' blog") == str(
+            count
+        )
+        bulkhead("app.delete", "blog", "--yes")
+    assert "blog" not in on("host1", "sudo -iu postgres psql -l; rabbitmqctl list_vhosts; cat /etc/passwd")
+    assert on("host3", "find /etc /srv /usr/local/lib/bulkhead /var/lib -maxdepth 3 -name '*blog*'") == ""
+    assert "applications" not in healthy_status()
+    store("shop")
