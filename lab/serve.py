@@ -53,9 +53,10 @@ def main(first: int, steps: int) -> int:
                 failover.operate(home, connections, move.home, drain_deadline="5")
             else:
                 say(0, "no virtual IPs: each load balancer serves its own address")
-            say(1, f"deploy {inventory.application['name']}")
+            say(1, f"deploy {', '.join(inventory.application_names)}")
             # No bake: the lab has no traffic to watch yet.
-            operate(inventory, connections, DeployRequest("deploy", options={"bake": 0}, yes=True))
+            for own in inventory.per_application:
+                operate(own, connections, DeployRequest("deploy", options={"bake": 0}, yes=True))
             say(2, "verify from outside")
             verify(inventory, state)
     except Error as error:

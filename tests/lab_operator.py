@@ -82,11 +82,12 @@ def status() -> dict[str, Any]:
     return report
 
 
-def healthy_status() -> dict[str, Any]:
-    report = poll_until(
-        status, lambda report: not report["findings"], seconds=RECOVERY_SECONDS, poll_seconds=3
-    )
-    assert not report["findings"], json.dumps(report["findings"], indent=2)
+def healthy_status(*expected_codes: str) -> dict[str, Any]:
+    def is_healthy(report: dict[str, Any]) -> bool:
+        return all(finding["code"] in expected_codes for finding in report["findings"])
+
+    report = poll_until(status, is_healthy, seconds=RECOVERY_SECONDS, poll_seconds=3)
+    assert is_healthy(report), json.dumps(report["findings"], indent=2)
     return report
 
 

@@ -1,9 +1,10 @@
 """Runs a rendered load balancer with stand-ins for the application and Patroni, and loses the primary.
 
-    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress]
+    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress | --sites]
 
 Prints the responses' statuses as JSON. A request that reaches the application without a primary gets 500.
 With --progress, keeps the primary and prints the table `progress` at each stage of a slow request.
+With --sites, keeps it too, and fills the share of a second site that has a login.
 """
 
 import http.client
@@ -22,6 +23,7 @@ from pathlib import Path
 DIRECTORY = Path(sys.argv[1])
 APPLICATION_PORT, PATRONI_PORT = 8101, 8008
 has_primary = threading.Event()
+released = threading.Event()  # requests for /stuck wait for it
 stages = threading.Barrier(2, timeout=60)  # the request for /slow pauses between two waits
 
 
@@ -30,6 +32,8 @@ class StandIn(http.server.BaseHTTPRequestHandler):
         if self.path == "/slow":
             self.respond_slowly()
             return
+        if self.path == "/stuck":
+            released.wait(60)
         self.send_response(200 if has_primary.is_set() or self.path == "/readyz" else 500)
         self.send_header("Content-Length", "0")
         self.end_headers()
@@ -108,8 +112,22 @@ def observe_progress(clients: ThreadPoolExecutor) -> dict[str, object]:
     return tables
 
 
+def observe_sites() -> dict[str, object]:
+    blog = {"Host": "BLOG.example:443", "Authorization": "Basic dGVhbTpzZWNyZXQ="}  # team:secret
+    results: dict[str, object] = {"no login": [request("GET"), request("GET", Host="blog.example")]}
+    share = int(sys.argv[-1])
+    with ThreadPoolExecutor(share) as clients:
+        stuck = [clients.submit(request, "GET", "/stuck", **blog) for _ in range(share)]
+        wait_for("show stat", rf"(?m)^pool_blog.web,BACKEND,\d+,\d+,{share},")
+        results["full"] = [request("GET"), request("GET", **blog)]
+        released.set()
+    return results | {"stuck": sorted({response.result() for response in stuck})}
+
+
 def observe(clients: ThreadPoolExecutor) -> dict[str, object]:
     set_primary("UP")
+    if "--sites" in sys.argv:
+        return observe_sites()
     if "--progress" in sys.argv:
         return observe_progress(clients)
     results: dict[str, object] = {"before": request("POST")}

@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from haproxy_render import filters
 from test_haproxy import POOL, inputs, write
 
 from bulkhead.operations.tiers.load_balancers.hold import awaiting_response
@@ -39,7 +40,10 @@ def lose_primary(checker, checked_directory: Path):
             haproxy_failover_hold_requests=2,
             **variables,
         )
+        if "--sites" in options:
+            variables["haproxy_pools"].append({**variables["haproxy_pools"][0], "name": "blog.web"})
         write(checked_directory, case, variables)
+        (checked_directory / case / "maps/maintenance-blog.map").touch()
         shutil.copy(Path(__file__).with_name("lost_primary.py"), checked_directory / case)
         result = checker("python3", f"/x/{case}/lost_primary.py", f"/x/{case}", *options)
         assert result.returncode == 0, result.stderr[-3000:]
@@ -63,3 +67,22 @@ def test_requests_pass_after_the_time_limit(lose_primary) -> None:
 def test_switchover_waits_for_running_requests_but_not_for_streams_or_held_ones(lose_primary) -> None:
     counts = {stage: awaiting_response(table) for stage, table in lose_primary("--progress").items()}
     assert counts == {"idle": 0, "running": 1, "one streaming, one held": 0, "finished": 0}
+
+
+def test_second_site_has_its_own_login_and_share_of_connections(lose_primary):
+    blog = {
+        "suffix": "-blog",
+        "names": ["blog.example"],
+        "check_host": "blog.example",
+        "login": {"user": "team"},
+    }
+    blog |= dict.fromkeys(("redirected_names", "file_urls", "health_check_paths"), ())
+    blog |= dict.fromkeys(("maintenance_file", "holds_reads", "uploads", "valkey_port"))
+    share = filters.haproxy_public_connections([], 8, pages=True) // 2
+    statuses = lose_primary(
+        *("--sites", str(share)),
+        haproxy_sites=[blog],
+        haproxy_site_passwords={"-blog": "secret"},
+        haproxy_memory_megabytes=8,
+    )
+    assert statuses == {"no login": [200, 401], "full": [200, 503], "stuck": [200]}

@@ -15,7 +15,7 @@ broker = env["CELERY_BROKER_URL"].split(";")[0].rpartition("/")[0]
 cache = env["CACHE_URL"].replace(f":{env['CACHE_PORT']}/", f":{port}/")
 uploads = json.loads(env["UPLOADS_S3_OPTIONS"]) | {"bucket_name": bucket}
 attempts = {
-    "database": (lambda: psycopg.connect(env["DATABASE_URL"], dbname=name), "no pg_hba.conf entry"),
+    "database": (lambda: psycopg.connect(env["DATABASE_URL"], dbname=name), "pg_hba.conf rejects"),
     "broker": (kombu.Connection(f"{broker}/{name}").connect, "NOT_ALLOWED"),
     "cache": (redis.from_url(cache).ping, "invalid username-password"),
     "uploads": (lambda: S3Storage(**uploads).listdir(""), "AccessDenied"),

@@ -2,19 +2,21 @@
 
 import contextlib
 import json
+import re
 import shutil
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 
 import pytest
 
 from bulkhead.config.inventory import load
-from bulkhead.errors import PartialError, RefusedError, RolledBackError
+from bulkhead.errors import RefusedError, RolledBackError
 from bulkhead.projects.applications.yaml_file import YamlFile
 from tests import lab_operator
 from tests.health_checked_site import HealthCheckedSite
-from tests.lab_operator import STATE, bulkhead, container, healthy_status, on, run, status, take_backup
+from tests.lab_operator import STATE, bulkhead, container, on, run, status, take_backup
 from tests.scenario import wait_until
 from tests.sequence.model import Model
 
@@ -22,6 +24,10 @@ HOSTS = ("host1", "host2", "host3")
 ENTRIES = STATE / "inventory/group_vars/all/applications.yml"
 PAIRS = [("shop", "blog"), ("blog", "shop")]
 FAILOVER_SECONDS = 60  # docs/databases.md
+
+
+def healthy_status():
+    return lab_operator.healthy_status("monitor_no_receiver")
 
 
 def site(name):
@@ -159,11 +165,10 @@ def test_saturating_one_fails_no_request_of_the_other():
 def test_restoring_one_leaves_the_other_serving():
     take_backup()
     get("blog", "/rows/1", "POST")
-    rows, target = get("blog", "/rows"), int(time.time()) + 1
-    wait_until(lambda: time.time() > target + 1, 5, "the recovery target has passed")
+    rows, target = get("blog", "/rows"), datetime.now(UTC)
     get("blog", "/rows/2", "POST")
     keys = {name: store(name) for name in ("shop", "blog")}
-    restore = ("db.restore", "--to", time.strftime("%F %T UTC", time.gmtime(target)))
+    restore = ("db.restore", "--to", f"{target:%F %T.%f} UTC")
     with writing("shop"):
         bulkhead(*restore, "--app", "blog", "--yes")
         assert "every application: shop, blog" in bulkhead(*restore, "--all-apps", "--dry-run")
@@ -193,8 +198,12 @@ def test_both_survive_the_primary_host_and_it_catches_up():
             lambda: status()["database"]["leader"] not in (victim, None), 120, "failover", poll_seconds=3
         )
         (STATE / "blog/edition").write_text("1\n")
-        deploy = ("deploy", "--app", "blog", "--bake", "0", "--max-failed", "1", "--yes")
-        bulkhead(*deploy, exit_code=PartialError.exit_code)
+        bulkhead("deploy", "--app", "blog", "--bake", "0", "--skip", victim, "--yes")
+    target = datetime.now(UTC)
+    get("blog", "/rows/3", "POST")
+    with writing("shop"):
+        bulkhead("db.restore", "--app", "blog", "--to", f"{target:%F %T.%f} UTC", "--yes")
+    assert 3 not in get("blog", "/rows")
     lab_operator.create_machines()
     healthy_status()
     assert on(victim, "cat /srv/shop/current/app/edition /srv/blog/current/app/edition").split() == ["0", "1"]
@@ -207,6 +216,10 @@ def test_rotation_loses_no_request():
     query = "SELECT rolname FROM pg_roles WHERE rolcanlogin AND rolname ~ '^(shop|blog)' ORDER BY 1"
     assert on("host1", f'sudo -iu postgres psql -Atc "{query}"').split() == ["blog_2", "shop_2"]
     store("blog")
+
+
+def test_second_converge_changes_nothing():
+    assert re.search(r"Nothing to do|\b0 changed", bulkhead("converge"))
 
 
 def test_patching_a_host_drains_both():

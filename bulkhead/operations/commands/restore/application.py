@@ -35,7 +35,7 @@ def operate(operation: Operation, connections: Connections, to: str) -> None:
     with operation.locked(connections) as actions:
         source = SourceEnvironment(name, inventory, connections, actions)
         plan = source.plan(to)
-        target = TargetEnvironment(inventory, connections, actions)
+        target = TargetEnvironment(inventory, connections, actions, own_data=True)
         old = target.inspect()
         fill.require_no_replication(old, name)
         operation.say(f"Restore the database of {name} to {plan.moment}")
@@ -51,7 +51,10 @@ def operate(operation: Operation, connections: Connections, to: str) -> None:
             new = fill.Fill(operation, source, target, plan, record).run(old)
             operation.say(f"To undo this: bulkhead db.restore --to '{moment_of(target.swapped_at).typed}'")
             is_flushed = not inventory.hosts("caches") or clients.clear_cache(inventory, connections, actions)
-            target.resume()
+            for host in target.resume():
+                operation.say(
+                    f"The workers on {host} were already drained. Start them: bulkhead undrain {host}"
+                )
             if not is_flushed:
                 raise FailedError(
                     f"{name} is restored, but its cache was not flushed, and may have later data.",

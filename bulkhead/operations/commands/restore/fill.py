@@ -154,13 +154,13 @@ def plan_lines(
         lines.append(f"  --to has no time zone, so this machine's is used: {plan.moment.assumed}")
     lines += [
         f"  backup      {backup.label} ({backup.kind}, {byte_count(backup.bytes)})",
-        f"  reads       a temporary copy on {plan.host} of {source.name}; the live database keeps serving",
-        f"  DELETES     database {target.database} ({byte_count(old.bytes)}) of {target.name}, once the new "
+        f"  reads       a temporary copy on {plan.host} of {source.place}; the live database keeps serving",
+        f"  DELETES     database {target.database} ({byte_count(old.bytes)}) of {target.place}, once the new "
         "one has loaded",
     ]
     if target.workers:
         hosts = listed(host.name for host in target.workers)
-        lines.append(f"  stops       workers, schedulers and timers on {hosts} of {target.name}")
+        lines.append(f"  stops       its workers, schedulers and timers on {hosts} of {target.place}")
     return lines
 
 
@@ -206,7 +206,7 @@ class Fill(Replacement):
 
     def _load(self, old: Database) -> Database:
         source, target, plan, steps = self._source, self._target, self._plan, self._steps
-        steps.step(f"restore a temporary copy in {source.name}", host=plan.host)
+        steps.step(f"restore a temporary copy in {source.place}", host=plan.host)
         self._has_copy = True
         # No entry for the target may be recorded within this call: it would go to the source's etcd.
         source.start(
@@ -217,7 +217,7 @@ class Fill(Replacement):
         require_loadable(new, old, target)
 
         steps.step(
-            f"load {byte_count(new.bytes)} into a new database in {target.name}", host=target.primary.name
+            f"load {byte_count(new.bytes)} into a new database in {target.place}", host=target.primary.name
         )
         extensions = privileged_extensions(new, old)
         for name in source.export(plan, list(extensions)):
@@ -228,12 +228,12 @@ class Fill(Replacement):
         target.adopt()
         self._record("loaded", bytes=sent)
 
-        steps.step(f"delete the temporary copy in {source.name}", host=plan.host)
+        steps.step(f"delete the temporary copy in {source.place}", host=plan.host)
         self._release_source()
         return new
 
     def _release_source(self) -> None:
         if self._has_copy:
             self._has_copy = False
-            hint = f"Delete the copy in {self._source.name}: {self._source.remove_command(self._plan)}"
+            hint = f"Delete the copy in {self._source.place}: {self._source.remove_command(self._plan)}"
             self._clean(lambda: self._source.remove(self._plan), hint)

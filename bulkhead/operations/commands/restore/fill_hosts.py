@@ -109,6 +109,7 @@ class SourceEnvironment(Remote):
         super().__init__(inventory, connections, Actions(connections, None))
         self.name, self._locked = name, locked
         self._environment = None if locked else name
+        self.place = inventory.environment_name if locked else name  # of its hosts
         self._databases = RealDatabases(inventory, connections, self._actions)
         self._database = str(inventory.application["name"])
 
@@ -191,9 +192,13 @@ class SourceEnvironment(Remote):
 class TargetEnvironment(Remote):
     """Raises RefusedError unless PostgreSQL has a primary and every worker host can be drained."""
 
-    def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
+    def __init__(
+        self, inventory: Inventory, connections: Connections, actions: Actions, *, own_data: bool = False
+    ) -> None:
+        """`own_data`: the workers may run on the new data, so unreachable ones are left out."""
         super().__init__(inventory, connections, actions)
         self.name = inventory.application_name if inventory.has_several else inventory.environment_name
+        self.place = inventory.environment_name
         self.database = str(inventory.application["name"])  # also the name of its owner
         primary = RealDatabases(inventory, connections, actions).leader()
         if primary is None:
@@ -205,6 +210,7 @@ class TargetEnvironment(Remote):
         if self.workers:
             cluster = RealWorkerCluster(inventory, connections, actions)
             nodes, _ = cluster.inspect()
+            self.workers = [host for host in self.workers if not (own_data and nodes[host.name].unreachable)]
             for host in self.workers:
                 release = require_node(host.name, nodes, cluster).release
                 if release and release.drained is None:
@@ -267,11 +273,12 @@ class TargetEnvironment(Remote):
         outcomes = self._connections.map_hosts(self.workers, lambda host: cluster.drain(host.name))
         record("drained", hosts=list(answers_of(outcomes, doing="Stopping the workers")))
 
-    def resume(self) -> None:
-        """Undoes `drain`, except on hosts that were drained before."""
+    def resume(self) -> list[str]:
+        """Undoes `drain`, except on hosts that were drained before. Returns those."""
         cluster = RealWorkerCluster(self._inventory, self._connections, self._actions)
         outcomes = self._connections.map_hosts(self._in_service, lambda host: cluster.undrain(host.name))
         answers_of(outcomes, doing="Starting the workers")
+        return [host.name for host in self.workers if host not in self._in_service]
 
     def swap(self) -> None:
         self.swapped_at = self.now()

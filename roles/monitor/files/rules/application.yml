@@ -130,7 +130,8 @@ groups:
           runbook_url: docs/alerts.md#deploymissed
 
       - alert: ReleaseMismatch
-        expr: count by (environment, application) (count by (environment, application, release) (bulkhead_release_info)) > 1
+        expr: |
+          count by (environment, application) (count by (environment, application, release) (bulkhead_release_info)) > 1
         for: 15m
         labels: {severity: warning, code: release_mismatch, operations: suppress}
         annotations:
