@@ -19,7 +19,8 @@
     __may_revoke: >-
       {{ __everyone_is_converged
          and groups | tier_hosts(runs_application=true) | map('extract', hostvars, '__logins_in_use')
-             | map(attribute='results', default=[{}]) | flatten | map(attribute='rc', default=1) | select | length == 0 }}
+             | map(attribute='results', default=[{}]) | flatten
+             | map(attribute='rc', default=1) | select | length == 0 }}
   tasks:
     - name: Retire PgBouncer if the application no longer uses it
       ansible.builtin.include_role:

@@ -53,7 +53,7 @@ def restart(_context: Context, yes: bool = False, dry_run: bool = False) -> None
 @operation(
     where="A Django project's directory or Git URL, or the name of an application to copy for staging.",
     domain="Its public DNS names, separated by commas.",
-    name="Its name. Default: that of the project.",
+    name="Its name. Default: that of the project, or else the start of the domain.",
     ref="Branch, tag or commit of a Git URL.",
     directory="Subdirectory that contains the project, if there are several.",
 )

@@ -56,7 +56,7 @@ PER_APPLICATION = tuple(
     module.check
     for module in (
         *(variables, names, groups, pools, background, volumes, capacity, extensions),
-        *(caches, load_balancers, object_stores, secrets, settings),
+        *(acme, caches, load_balancers, object_stores, secrets, settings),
     )
 )
 

@@ -47,7 +47,8 @@ def operate(
         inspected = inspection.files_for(places.project(), where, ref=ref, directory=directory)
         text = inspected[inspection.FILE].removeprefix("---\n")
         described = yaml.safe_load(text)["application"]
-        name = name or str(described["name"])
+        is_usable = not name_problem(described["name"], before.application_name)
+        name = name or str(described["name"] if is_usable else public_names[0].partition(".")[0])
         text = text.replace(f"  overlay: {OVERLAY}\n", f"  overlay: {OVERLAY}-{name}\n")
         for source in filter(re.compile(f"{OVERLAY}/").match, inspected):
             files[places.project() / source.replace(OVERLAY, f"{OVERLAY}-{name}", 1)] = inspected[source]

@@ -122,7 +122,8 @@ groups:
         labels: {severity: warning, code: deploy_missed, operations: suppress}
         annotations:
           summary: >-
-            {{ with $labels.application }}{{ . }}: {{ end }}{{ $labels.host }} has missed a deploy, and is out of service
+            {{ with $labels.application }}{{ . }}: {{ end }}{{ $labels.host }} has missed a deploy, and is out of
+            service
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             A host has returned, and cannot catch up by itself. `status` says why. If settings or secrets have changed,
@@ -138,7 +139,8 @@ groups:
           summary: >-
             {{ with $labels.application }}{{ . }}: {{ end }}Hosts run {{ $value }} different releases
           command: >-
-            bulkhead --environment {{ $labels.environment }} releases{{ with $labels.application }} --app {{ . }}{{ end }}
+            bulkhead --environment {{ $labels.environment }}
+            releases{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
             Application servers and workers have different releases, or one has none. Finish the deploy with `bulkhead
             deploy --resume`, or run `bulkhead rollback`.
@@ -151,7 +153,8 @@ groups:
         labels: {severity: critical, code: database_login_refused}
         annotations:
           summary: >-
-            {{ with $labels.application }}{{ . }}: {{ end }}PostgreSQL refuses the application's login from {{ $labels.host }}
+            {{ with $labels.application }}{{ . }}: {{ end }}PostgreSQL refuses the application's login from
+            {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             PostgreSQL refuses the login in a host's settings, or its certificate is not trusted. `status` shows the
@@ -164,7 +167,8 @@ groups:
         labels: {severity: critical, code: broker_login_refused}
         annotations:
           summary: >-
-            {{ with $labels.application }}{{ . }}: {{ end }}RabbitMQ refuses the application's login from {{ $labels.host }}
+            {{ with $labels.application }}{{ . }}: {{ end }}RabbitMQ refuses the application's login from
+            {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             RabbitMQ refuses the login in a host's settings, or its certificate is not trusted. `status` shows the
@@ -177,7 +181,8 @@ groups:
         labels: {severity: warning, code: cache_login_refused}
         annotations:
           summary: >-
-            {{ with $labels.application }}{{ . }}: {{ end }}Valkey refuses the application's login from {{ $labels.host }}
+            {{ with $labels.application }}{{ . }}: {{ end }}Valkey refuses the application's login from
+            {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             Valkey refuses the login in a host's settings, or its certificate is not trusted. `status` shows the

@@ -104,14 +104,16 @@ groups:
           runbook_url: docs/alerts.md#queuereplicamissing
 
       - alert: DeadLetters
-        expr: max by (environment, application) (rabbitmq_detailed_queue_messages_ready{queue=~"(.+[.])?dead_letters"}) > 0
+        expr: |
+          max by (environment, application) (rabbitmq_detailed_queue_messages_ready{queue=~"(.+[.])?dead_letters"}) > 0
         for: 1m
         labels: {severity: warning, code: queue_dead_letters}
         annotations:
           summary: >-
             {{ with $labels.application }}{{ . }}: {{ end }}{{ $value }} failed messages wait in the dead letter queue
           command: >-
-            bulkhead --environment {{ $labels.environment }} dead-letters{{ with $labels.application }} --app {{ . }}{{ end }}
+            bulkhead --environment {{ $labels.environment }}
+            dead-letters{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
             Messages were delivered too often, or rejected by a worker. Fix the cause and run
             `bulkhead dead-letters.retry`, or discard them.

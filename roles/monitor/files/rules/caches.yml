@@ -65,7 +65,8 @@ groups:
         labels: {severity: warning, code: cache_replica_unsynced, operations: suppress}
         annotations:
           summary: >-
-            {{ with $labels.application }}{{ . }}: {{ end }}{{ $labels.host }} does not have the data of the cache's primary
+            {{ with $labels.application }}{{ . }}: {{ end }}{{ $labels.host }} does not have the data of the cache's
+            primary
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --unit valkey-server
           description: A replica of the cache is not in sync, so a failover would lose the cache's contents.
           runbook_url: docs/alerts.md#cachereplicaunsynced

@@ -32,7 +32,8 @@ groups:
         labels: {severity: critical, code: uploads_login_refused}
         annotations:
           summary: >-
-            {{ with $labels.application }}{{ . }}: {{ end }}The object store refuses the application's key from {{ $labels.host }}
+            {{ with $labels.application }}{{ . }}: {{ end }}The object store refuses the application's key from
+            {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             The key in a host's settings does not work. After a password rotation, converge all hosts.

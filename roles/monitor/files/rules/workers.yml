@@ -88,7 +88,8 @@ groups:
         labels: {severity: warning, code: worker_down, operations: suppress}
         annotations:
           summary: >-
-            {{ with $labels.application }}{{ . }}: {{ end }}The worker of queue {{ $labels.name }} is not running on {{ $labels.host }}
+            {{ with $labels.application }}{{ . }}: {{ end }}The worker of queue {{ $labels.name }} is not running on
+            {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --queue {{ $labels.name }}
           description: >-
             A queue's worker is not running on a host that is not drained. If it was stopped by hand, `bulkhead undrain
@@ -158,7 +159,8 @@ groups:
         labels: {severity: warning, code: process_down, operations: suppress}
         annotations:
           summary: >-
-            {{ with $labels.application }}{{ . }}: {{ end }}Process {{ $labels.name }} is not running on {{ $labels.host }}
+            {{ with $labels.application }}{{ . }}: {{ end }}Process {{ $labels.name }} is not running on
+            {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --errors
           description: >-
             A long-running command is not running on a host. If it was stopped by hand, `bulkhead undrain HOST` starts
@@ -182,7 +184,8 @@ groups:
         labels: {severity: warning, code: timer_interrupted}
         annotations:
           summary: >-
-            {{ with $labels.application }}{{ . }}: {{ end }}The last run of timer {{ $labels.timer }} on {{ $labels.host }} was interrupted
+            {{ with $labels.application }}{{ . }}: {{ end }}The last run of timer {{ $labels.timer }} on
+            {{ $labels.host }} was interrupted
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             A timer's last run did not finish, and is not repeated. Run its command with `bulkhead app.run` if it cannot
