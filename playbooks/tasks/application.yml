@@ -1,6 +1,12 @@
 ---
 # Applies `application_roles` with the variables of the additional application `application_scope` (ADR 47).
 
+- name: Reserve the applications' names, if role base has not run
+  ansible.builtin.include_role:
+    name: base
+    tasks_from: applications.yml
+  when: __base_application is not defined
+
 # A handler runs with the variables of the role that was included last.
 - name: Apply the changes of the previous application
   ansible.builtin.meta: flush_handlers

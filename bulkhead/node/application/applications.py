@@ -12,13 +12,12 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node.databases.probe import etcd_session
 from bulkhead.node.errors import REFUSED, Refusal
-from bulkhead.node.etcd_gateway import encode, end_of
+from bulkhead.node.etcd_gateway import EtcdError, Gateway, encode, end_of
 from bulkhead.node.files import replace
 from bulkhead.node.object_stores import setup
 from bulkhead.node.object_stores.garage import Garage
-from bulkhead.node.probing import LIMIT, output
+from bulkhead.node.probing import LIMIT, PKI, output
 
 SLOTS = Path("/var/lib/bulkhead/applications")  # a file for each application, with its slot
 SYSTEMD = "/etc/systemd/system"
@@ -40,7 +39,7 @@ FILES = (
     *("/etc/bulkhead/build-{}.nft", "/etc/bulkhead/*/collectors-{}.json", "/etc/garage/member-{}.json"),
     *("/etc/haproxy/maintenance-{}.html", "/etc/haproxy/maps/maintenance-{}.map", "/etc/valkey/*-{}.*"),
     *("/var/lib/bulkhead/drained-{}", "/var/lib/bulkhead-build-{}", "/var/lib/request-buffer-{}"),
-    *("/var/lib/valkey/data-{}", "/var/lib/bulkhead-volume-backup/{}_uploads.json"),
+    *("/var/lib/valkey/data-{}", "/var/lib/bulkhead-volume-backup/{}_uploads.*"),
 )
 COMMAND_SECONDS = 86400  # units stop within their own drain deadlines
 
@@ -103,12 +102,14 @@ def delete_files(name: str, _request: dict[str, Any]) -> None:
 
 def delete_database(name: str, request: dict[str, Any]) -> None:
     """On the primary. Also removes the scheduler's keys and users in etcd."""
+    etcd = Gateway(f"{request['address']}:2379", PKI + "ca.crt")
+    etcd.sign_in("root", request["password"])
     psql = ("runuser", "-u", "postgres", "--", "psql", "-XAtqc")
     output(*psql, f'DROP DATABASE IF EXISTS "{name}" WITH (FORCE)')
     output(*psql, f"DROP TABLE IF EXISTS bulkhead.releases_{name}")
     for role in _logins(name, output(*psql, "SELECT rolname FROM pg_roles").splitlines()):
         output(*psql, f'DROP ROLE "{role}"')
-    etcd, prefix = etcd_session(request), f"/scheduler-{name}/"
+    prefix = f"/scheduler-{name}/"
     etcd.call("kv/deleterange", key=encode(prefix), range_end=encode(end_of(prefix)))
     for kind, field in (("user", "name"), ("role", "role")):
         for login in _logins(f"scheduler-{name}", etcd.call(f"auth/{kind}/list")[f"{kind}s"]):
@@ -161,7 +162,7 @@ def main(arguments: list[str]) -> int:
             stop(args.name, dry_run=args.dry_run)
         else:
             DELETIONS[args.part](args.name, json.load(sys.stdin))
-    except (Refusal, OSError, RuntimeError) as error:
+    except (Refusal, EtcdError, OSError, RuntimeError) as error:
         print(f"applications: {error}", file=sys.stderr)
         return REFUSED
     return 0

@@ -6,7 +6,6 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
-from bulkhead.cluster import etcd
 from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
@@ -105,7 +104,6 @@ def _parts(inventory: Inventory, connections: Connections, actions: Actions) -> 
 def _request(part: str, host: Host, name: str) -> dict[str, object]:
     """Only the login that this part needs."""
     if part == "database":
-        root = {"name": "root", "password": host.literal("etcd_root_password")}
-        return {"node_address": host.node_address, "secrets": {etcd.LOGIN: [root]}}
+        return {"address": host.node_address, "password": host.literal("etcd_root_password")}
     password = applications.Entry(name, host.variables).password("garage_application_password")
     return {"key": uploads.access_key(password, f"-{name}")} if part == "uploads" else {}

@@ -48,7 +48,7 @@ def _restore_the_selection(monkeypatch):
 
 def test_ansible_overlays_the_same_variables():
     tasks = yaml.safe_load((FILES / "playbooks/tasks/application.yml").read_text())
-    assert tasks[1]["vars"] == {name: f"{{{{ '{name}' | in_scope }}}}" for name in applications.OVERLAY}
+    assert tasks[2]["vars"] == {name: f"{{{{ '{name}' | in_scope }}}}" for name in applications.OVERLAY}
 
 
 def test_additional_application_inherits_no_secret():
