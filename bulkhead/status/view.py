@@ -127,7 +127,10 @@ def view(inventory: Inventory, facts: Facts) -> View:
     if not inventory.has_several:
         return first
     views = {inventory.application_name: first}
-    views |= {name: _view(inventory.for_application(name), own) for name, own in facts.additional.items()}
+    shared = {pool.backend for pool in first.pools}
+    for name, own_facts in facts.additional.items():
+        own = _view(inventory.for_application(name), own_facts)
+        views[name] = replace(own, pools=tuple(pool for pool in own.pools if pool.backend not in shared))
     findings = _named({name: own.findings for name, own in views.items()})
     notices = _named({name: own.notices for name, own in views.items()})
     return replace(first, applications=views, findings=findings, notices=notices)
