@@ -16,6 +16,7 @@
         haproxy_stats_password: example
         haproxy_stats_previous_logins: []
         haproxy_site_login: {}
+        haproxy_sites: []
 
     - name: Look for a package
       bulkhead_packages:

@@ -114,11 +114,11 @@ class Run:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(fill, "relay", lambda *_: 1)
         self.source = create_autospec(SourceEnvironment, instance=True)
-        self.source.name = "production"
+        self.source.name = self.source.place = "production"
         self.source.wait_for_copy.return_value = EMPTY
         self.source.remove_command.return_value = "REMOVE"
         self.target = create_autospec(TargetEnvironment, instance=True)
-        self.target.name = "staging"
+        self.target.name = self.target.place = "staging"
         self.target.primary = Host("db1", "", "", {})
         self.target.workers = [Host("worker1", "", "", {})]
 

@@ -4,7 +4,7 @@ etcd_members: "{{ groups[databases_group] | node_servers(hostvars) }}"
 etcd_cluster_token: bulkhead-{{ environment_name }}
 etcd_old_patroni: "{{ postgres_patroni | default('debian') == 'debian' }}"
 etcd_users: >-
-  {{ __etcd_users + query('per_application', '__etcd_scheduler')
+  {{ [__etcd_users, query('per_application', '__etcd_scheduler')] | flatten
      + (__etcd_cache_users if groups[caches_group] | default([]) | length > 0 else [])
      + ([metrics_etcd_user] if groups | tier_hosts(group='monitors') | length > 0 else []) }}
 etcd_previous_root_passwords: >-
