@@ -1,6 +1,7 @@
 """Several applications: the overlay, `--app`, status, the ledger, and what hosts reserve."""
 
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -18,6 +19,8 @@ from bulkhead.node.errors import Refusal
 from bulkhead.operations.commands.logs.query import Options, query_of
 from bulkhead.operations.commands.restore.application import is_meant
 from bulkhead.operations.commands.restore.fill import load_source
+from bulkhead.operations.tiers.app_servers.pools import all_pools
+from bulkhead.operations.tiers.catalog import services_of
 from bulkhead.preflight.applications import name_problem
 from bulkhead.projects.applications.yaml_file import YamlFile
 from bulkhead.status.view import view
@@ -140,6 +143,20 @@ def test_status_reports_hosts_once_and_pools_by_application():
     assert [subject for code, subject in findings if code == "pool_down"] == ["blog.web"]
     assert list(report.data()["applications"]) == ["shop", "blog"]
     assert "applications" not in view(inventory(), shared).data()
+
+
+def test_host_leaves_the_pools_and_caches_of_all_applications():
+    hosts = {"app_servers": ["app1"], "caches": ["cache1"]}
+    uncached = BLOG | {"slot": 3, "application": DESCRIPTION | {"cache": False}}
+    whole = inventory(
+        hosts, application={"name": "shop", **DESCRIPTION}, applications={"blog": BLOG, "wiki": uncached}
+    )
+    assert [pool.backend for pool in all_pools(whole)] == ["pool_web", "pool_blog.web", "pool_wiki.web"]
+    actions = Mock()
+    for service in services_of(whole, Mock(), actions):
+        service.rejoin("cache1", Mock(claims={}))
+    units = [call.args[1].split()[-1] for call in actions.run.call_args_list]
+    assert units == ["valkey-server.service", "valkey-server@blog.service"]
 
 
 def test_logs_accept_the_pool_as_alerts_name_it():
