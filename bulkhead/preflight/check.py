@@ -66,8 +66,10 @@ def check(cluster: Cluster) -> list[Problem]:
     for rule in RULES:
         problems.update(dict.fromkeys(rule(cluster)))
     for name, own in cluster.additional.items():
-        found = [problem for rule in PER_APPLICATION for problem in rule(own) if problem not in problems]
+        own_problems = [
+            problem for rule in PER_APPLICATION for problem in rule(own) if problem not in problems
+        ]
         problems.update(
-            dict.fromkeys(replace(problem, where=f"{name}: {problem.where}") for problem in found)
+            dict.fromkeys(replace(problem, where=f"{name}: {problem.where}") for problem in own_problems)
         )
     return list(problems)

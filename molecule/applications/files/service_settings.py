@@ -1,7 +1,7 @@
 import json
 import os
 
-from journal.settings import *  # noqa: F403 - it extends them
+from journal.settings import *  # noqa: F403 - Django reads every setting from this module
 
 ROOT_URLCONF = "service_urls"
 CACHES = {

@@ -21,7 +21,7 @@
   ansible.builtin.command:
     argv: ["{{ __garage_member_program }}", wait]
   when: not ansible_check_mode
-  changed_when: false # read-only
+  changed_when: false # it only polls; the task above reports the change
   tags: covered
 
 - name: Let later converges check the bucket
