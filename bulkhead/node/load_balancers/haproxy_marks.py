@@ -280,9 +280,8 @@ def change(mark: str, names: list[str]) -> None:
         else:
             selected = chosen(state, names)
             # HAProxy would use a preferred server even while it is drained.
-            preferred = ask(ADMIN_SOCKET, "get var proc.preferred")
-            if any(f"<{state[name]['srv_name']}>" in preferred for name in selected):
-                for suffix in {_suffix(name) or "" for name in selected}:
+            for suffix, server in {(_suffix(name) or "", state[name]["srv_name"]) for name in selected}:
+                if f"<{server}>" in ask(ADMIN_SOCKET, f"get var {_variable('preferred', suffix)}"):
                     _set_variable("preferred_until", suffix, "int(0)")
             for name in selected:
                 if response := ask(ADMIN_SOCKET, f"set server {name} state {mark}").strip():
@@ -311,10 +310,14 @@ def _suffix(server: str) -> str | None:
     return (f"-{match[1]}" if match[1] else "") if match else None
 
 
+def _variable(name: str, suffix: str) -> str:
+    return f"proc.{name}{suffix.replace('-', '.')}"
+
+
 def _set_variable(name: str, suffix: str, expression: str) -> None:
-    name += suffix.replace("-", ".")
-    if response := ask(ADMIN_SOCKET, f"experimental-mode on; set var proc.{name} expr {expression}").strip():
-        raise Refusal(f"HAProxy refused to set proc.{name}: {response}")
+    name = _variable(name, suffix)
+    if response := ask(ADMIN_SOCKET, f"experimental-mode on; set var {name} expr {expression}").strip():
+        raise Refusal(f"HAProxy refused to set {name}: {response}")
 
 
 def wait_while_starting(seconds: float = 10) -> State:
