@@ -189,6 +189,10 @@ def test_policies_grant_exactly_the_permissions_that_calls_need(emulator: Emulat
         "0c7346739492.json",
         "0c7346739492.tar.zst",
     ]
+    entries = {"blog": {"slot": 1, "application": {}}}
+    several = inventory(release_s3=RELEASES, release_store=str(tmp_path / "several"), applications=entries)
+    shared.fetch(several.for_application("blog"), "0c7346739492")
+    assert not (tmp_path / "several").exists(), "it is a release of the first application"
     applied("rights", changed(groups=SMALL["groups"], addresses="elastic"))
     again = aws("rights")
     again.host_keys(again.instances())
