@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.lock import Actions
 from bulkhead.config.applications import qualified
 from bulkhead.config.background import needs_workers
 from bulkhead.config.inventory import Inventory
@@ -24,8 +25,7 @@ def drain(inventory: Inventory, connections: Connections, request: DrainRequest)
         if _is_server(inventory, request):
             cluster = RealPools(inventory, connections, actions)
             server.drain(operation, cluster, request, pools)
-        for own in _with_workers(inventory, request):
-            workers = RealWorkerCluster(own, connections, actions)
+        for own, workers in _worker_clusters(operation, request, connections, actions):
             worker.run_drain(
                 own, workers, request.host, last=request.last, yes=request.yes, dry_run=request.dry_run
             )
@@ -34,8 +34,7 @@ def drain(inventory: Inventory, connections: Connections, request: DrainRequest)
 def undrain(inventory: Inventory, connections: Connections, request: DrainRequest) -> None:
     operation, pools = _prepared("undrain", inventory, request)
     with operation.locked(connections, without=request.without_lock, may_go_without=True) as actions:
-        for own in _with_workers(inventory, request):
-            workers = RealWorkerCluster(own, connections, actions)
+        for own, workers in _worker_clusters(operation, request, connections, actions):
             worker.run_undrain(own, workers, request.host, yes=request.yes, dry_run=request.dry_run)
         if _is_server(inventory, request):
             cluster = RealPools(inventory, connections, actions)
@@ -68,6 +67,26 @@ def _with_workers(inventory: Inventory, request: DrainRequest) -> list[Inventory
     workers = [host.name for host in inventory.hosts("workers")]
     covered = inventory.per_application if request.host in workers and request.pool is None else []
     return [own for own in covered if needs_workers(own.application)]
+
+
+def _worker_clusters(
+    operation: Operation, request: DrainRequest, connections: Connections, actions: Actions
+) -> Iterator[tuple[Inventory, RealWorkerCluster]]:
+    """Of several applications, leaves out those whose workers are not meant to run."""
+    for own in _with_workers(operation.inventory, request):
+        workers, name = RealWorkerCluster(own, connections, actions), own.application_name
+        if len(operation.inventory.per_application) > 1:
+            releases = [node.release for node in workers.inspect()[0].values() if node.release]
+            if releases and not any(release.current for release in releases):
+                continue
+            # After `db.copy`, they would act on another application's data, and could mail its users.
+            is_stopped = releases and all(release.drained is not None for release in releases)
+            if is_stopped and own.variables.get("database_copy_from"):
+                hint = f"bulkhead undrain {request.host} --app {name}"
+                operation.say(f"The workers of {name} stay stopped. To start them: {hint}")
+                continue
+            operation.say(f"Workers of {name}:")
+        yield own, workers
 
 
 def chosen(pools: Sequence[ServerPool], name: str | None, suffix: str = "") -> Sequence[ServerPool]:
