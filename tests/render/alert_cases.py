@@ -327,6 +327,9 @@ CASES = {
     "no cache": fires("CacheNoPrimary", servers("valkey", 0), s("bulkhead_cache_primary", 0)),
     "two caches": fires("CacheSplitBrain", s("bulkhead_cache_primary", 1, host="db2")),
     "cache misrouted": fires("CacheMisrouted", servers("valkey", 0, host="lb2")),
+    "additional cache misrouted": fires(
+        "CacheMisrouted", servers("valkey-blog", 1, host="lb1"), servers("valkey-blog", 0, host="lb2")
+    ),
     "no object store": fires("UploadsUnavailable", servers("uploads", 0, host="lb1")),
     "full object store": fires("UploadsFull", store("full", 1)),
     "frozen object store": fires(

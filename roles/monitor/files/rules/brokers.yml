@@ -62,13 +62,15 @@ groups:
       # The maximum, because a broker that was cut off reports outdated replicas for an idle queue.
       - alert: QueueNoQuorum
         expr: |
-          max by (environment, queue) (bulkhead_queue_replicas_online)
-            <= max by (environment, queue) (bulkhead_queue_replicas) / 2
+          max by (environment, application, queue) (bulkhead_queue_replicas_online)
+            <= max by (environment, application, queue) (bulkhead_queue_replicas) / 2
         for: 1m
         labels: {severity: critical, code: queue_no_quorum}
         annotations:
           summary: Too few replicas of queue {{ $labels.queue }} are online
-          command: bulkhead --environment {{ $labels.environment }} queues
+          command: >-
+            bulkhead --environment {{ $labels.environment }}
+            queues{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
             At most half of a queue's replicas are online, so no message goes in or out. Bring back the brokers that
             have the others.
@@ -76,14 +78,16 @@ groups:
 
       - alert: QueueReplicaDown
         expr: |
-          max by (environment, queue) (bulkhead_queue_replicas_online)
-            < max by (environment, queue) (bulkhead_queue_replicas)
+          max by (environment, application, queue) (bulkhead_queue_replicas_online)
+            < max by (environment, application, queue) (bulkhead_queue_replicas)
           unless on (environment) haproxy_server_status{proxy="rabbitmq", state="UP"} == 0
         for: 5m
         labels: {severity: warning, code: queue_replica_down, operations: suppress}
         annotations:
           summary: A replica of queue {{ $labels.queue }} is offline
-          command: bulkhead --environment {{ $labels.environment }} queues
+          command: >-
+            bulkhead --environment {{ $labels.environment }}
+            queues{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
             A replica of a queue is offline, although all brokers run. The queue may not survive the loss of another
             broker. Restart that replica's broker.

@@ -29,7 +29,9 @@ groups:
         annotations:
           summary: >-
             {{ with $labels.application }}{{ . }}: {{ end }}The cache has {{ $value }} primaries
-          command: bulkhead --environment {{ $labels.environment }} logs caches --unit valkey-watch
+          command: >-
+            bulkhead --environment {{ $labels.environment }}
+            logs caches --unit valkey-watch{{ with $labels.application }}-{{ . }}{{ end }}
           description: >-
             Several members of the cache are primaries. valkey-watch should demote the one without the lease, so check
             that it runs.
@@ -37,12 +39,12 @@ groups:
 
       - alert: CacheMisrouted
         expr: |
-          haproxy_backend_active_servers{proxy="valkey"} != 1
-          and on (environment) haproxy_backend_active_servers{proxy="valkey"} == 1
+          haproxy_backend_active_servers{proxy=~"valkey.*"} != 1
+          and on (environment, proxy) haproxy_backend_active_servers{proxy=~"valkey.*"} == 1
         for: 2m
         labels: {severity: warning, code: cache_misrouted, operations: suppress}
         annotations:
-          summary: "{{ $labels.host }} does not route to the cache's primary alone"
+          summary: "{{ $labels.host }} does not route {{ $labels.proxy }} to the cache's primary alone"
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --unit haproxy
           description: >-
             One load balancer routes to the cache's primary, but another to none or to several members. Its log shows
@@ -54,7 +56,8 @@ groups:
         for: 1m
         labels: {severity: warning, code: cache_unresponsive, operations: suppress}
         annotations:
-          summary: Valkey on {{ $labels.host }} does not respond
+          summary: >-
+            {{ with $labels.application }}{{ . }}: {{ end }}Valkey on {{ $labels.host }} does not respond
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --unit valkey-server
           description: Valkey runs, but does not respond on its local socket. A slow command such as KEYS blocks it.
           runbook_url: docs/alerts.md#cacheunresponsive

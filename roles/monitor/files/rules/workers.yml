@@ -36,28 +36,32 @@ groups:
 
       - alert: QueueStalled
         expr: |
-          max by (environment, queue) (bulkhead_queue_oldest_message_age_seconds) > 30
-          and max by (environment, queue) (rabbitmq_detailed_queue_consumers) > 0
-          and max by (environment, queue) (rabbitmq_detailed_queue_messages_unacked) == 0
+          max by (environment, application, queue) (bulkhead_queue_oldest_message_age_seconds) > 30
+          and max by (environment, application, queue) (rabbitmq_detailed_queue_consumers) > 0
+          and max by (environment, application, queue) (rabbitmq_detailed_queue_messages_unacked) == 0
         for: 1m
         labels: {severity: warning, code: queue_stalled, operations: suppress}
         annotations:
           summary: Idle workers take no message from queue {{ $labels.queue }}
-          command: bulkhead --environment {{ $labels.environment }} workers.restart
+          command: >-
+            bulkhead --environment {{ $labels.environment }}
+            workers.restart{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
             Messages have waited for over 30 s, although the queue's workers are connected and have nothing to do.
           runbook_url: docs/alerts.md#queuestalled
 
       - alert: QueueBacklog
         expr: |
-          max by (environment, queue) (bulkhead_queue_oldest_message_age_seconds)
-            > max by (environment, queue) (bulkhead_queue_time_limit_seconds) + 300
-          and max by (environment, queue) (rabbitmq_detailed_queue_messages_unacked) > 0
+          max by (environment, application, queue) (bulkhead_queue_oldest_message_age_seconds)
+            > max by (environment, application, queue) (bulkhead_queue_time_limit_seconds) + 300
+          and max by (environment, application, queue) (rabbitmq_detailed_queue_messages_unacked) > 0
         for: 5m
         labels: {severity: warning, code: queue_task_overdue}
         annotations:
           summary: A message has waited in queue {{ $labels.queue }} for {{ $value | humanizeDuration }}
-          command: bulkhead --environment {{ $labels.environment }} queues
+          command: >-
+            bulkhead --environment {{ $labels.environment }}
+            queues{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
             Workers are busy, and a message has waited 5 min longer than the queue's task time limit. If `queues` says
             that it is stuck, run `bulkhead workers.restart`. Otherwise the workers cannot keep up, which `status` does
@@ -66,7 +70,7 @@ groups:
 
       - alert: QueueUnlisted
         expr: |
-          max by (environment, queue) (
+          max by (environment, application, queue) (
             rabbitmq_detailed_queue_messages_ready{queue!~"(.+[.])?(dead_letters|celery_delayed_.*)"} > 0
             and rabbitmq_detailed_queue_consumers == 0
           )
@@ -76,7 +80,9 @@ groups:
         labels: {severity: warning, code: queue_unlisted}
         annotations:
           summary: "{{ $value }} messages wait in queue {{ $labels.queue }}, which has no workers"
-          command: bulkhead --environment {{ $labels.environment }} queues
+          command: >-
+            bulkhead --environment {{ $labels.environment }}
+            queues{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
             Messages wait in a queue that `application.queues` omits. Add it there and converge, or route its tasks to
             another queue.
@@ -90,7 +96,9 @@ groups:
           summary: >-
             {{ with $labels.application }}{{ . }}: {{ end }}The worker of queue {{ $labels.name }} is not running on
             {{ $labels.host }}
-          command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --queue {{ $labels.name }}
+          command: >-
+            bulkhead --environment {{ $labels.environment }}
+            logs {{ $labels.host }} --queue {{ $labels.name }}{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
             A queue's worker is not running on a host that is not drained. If it was stopped by hand, `bulkhead undrain
             HOST` starts it.
@@ -113,7 +121,9 @@ groups:
         annotations:
           summary: >-
             {{ with $labels.application }}{{ . }}: {{ end }}{{ $labels.host }} is still drained
-          command: bulkhead --environment {{ $labels.environment }} undrain {{ $labels.host }}
+          command: >-
+            bulkhead --environment {{ $labels.environment }}
+            undrain {{ $labels.host }}{{ with $labels.application }} --app {{ . }}{{ end }}
           description: A worker host is drained. Undrain it, or silence the alert if the work goes on.
           runbook_url: docs/alerts.md#workerdrained
 
