@@ -4,6 +4,7 @@ scripts/upgrade runs these tests in order, with the released checkout as the pro
 """
 
 import json
+import re
 import shlex
 import subprocess
 from collections import Counter
@@ -25,6 +26,7 @@ from tests.lab_operator import STATE, bulkhead, healthy_status, on, run, status
 from tests.trees import Tree
 
 HAS_BACKUPS = (project() / "roles/pgbackrest").exists()  # since 0.2.0
+KEEPS_RUNNING = not re.search(r'__version__ = "0\.[12]\.', (project() / "bulkhead/__init__.py").read_text())
 needs_backups = pytest.mark.skipif(not HAS_BACKUPS, reason="this release took no backups")
 
 
@@ -47,6 +49,14 @@ def released(*arguments: str) -> str:
 
 def live_release() -> str:
     return on("app1", "readlink /srv/forge/current").rpartition("/")[2]
+
+
+def main_processes() -> dict[str, list[str]]:
+    """Those of the services whose restart users could notice."""
+    services = "haproxy keepalived patroni etcd rabbitmq-server request-* forge-web@*"
+    patterns = shlex.join(f"{name}.service" for name in services.split())
+    command = f"systemctl show --property=Id,MainPID {patterns}"
+    return {host: sorted(on(host, command).split("\n\n")) for host in ("lb1", "app1", "db1", "mq1")}
 
 
 def identify(ledger: list[dict[str, Any]]) -> list[tuple[str, ...]]:
@@ -119,7 +129,10 @@ def test_upgrade_fails_no_request(stored: Stored) -> None:
     with requests_succeed(stored.forge.public):
         bulkhead("secrets")
         bulkhead("check")
+        before = main_processes()
         bulkhead("converge")
+        if KEEPS_RUNNING:
+            assert main_processes() == before
         assert all(address["owners"] == [address["wanted"]] for address in status()["addresses"])
         bulkhead("lb.restart", "--yes", "--drain-deadline=5")
         bulkhead("deploy", "--yes")
