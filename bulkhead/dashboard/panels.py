@@ -257,15 +257,14 @@ PAGES = (
 
 def pages_of(inventory: Inventory) -> list[Page]:
     """The pages without the panels of tiers and features that the environment lacks."""
+    has_queues = any(own.application.get("queues") for own in inventory.per_application)
     has = {
         "": True,
         "standbys": len(inventory.hosts("databases")) > 1,
         "caches": inventory.hosts("caches"),
         "pooling": any(own.application.get("pooling") for own in inventory.per_application),
-        "brokers": any(own.application.get("queues") for own in inventory.per_application)
-        and inventory.hosts("brokers"),
-        "workers": any(own.application.get("queues") for own in inventory.per_application)
-        and inventory.hosts("workers"),
+        "brokers": has_queues and inventory.hosts("brokers"),
+        "workers": has_queues and inventory.hosts("workers"),
     }
     pages = [
         replace(page, panels=tuple(panel for panel in page.panels if has[panel.needs])) for page in PAGES

@@ -89,6 +89,8 @@ def operate(
     print("  bulkhead converge", f"  bulkhead deploy --app {name}", sep="\n")
     if is_copy:
         print(f"  bulkhead db.copy --app {name} --from {where}")
+    if not any(host.variables.get("acme_enabled") for host in before.hosts("load_balancers")):
+        print(f"ACME is off, so give {listed(public_names)} a certificate (docs/certificates.md).")
     if not before.has_several:
         print(f"Commands for {before.application_name} now need --app too, also in CI and scripts.")
 

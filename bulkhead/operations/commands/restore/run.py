@@ -18,6 +18,7 @@ from typing import Any
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import RESTORE, past_operations
+from bulkhead.config import applications
 from bulkhead.config.problem import listed
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, HostError, RefusedError, SettingsError
 from bulkhead.operations.skeleton.moment import EXAMPLE, LATEST, Moment, moment_of, parse_target
@@ -150,8 +151,9 @@ def _start_restore(
     primary = planned.leader if is_archived and not request.no_backup else None
     if primary is not None:
         operation.say(f"  first       {primary} backs up the current data; --no-backup skips that")
-    if operation.inventory.has_several:
-        operation.say(f"  REWINDS     every application: {', '.join(operation.inventory.application_names)}")
+    removed = applications.names(operation.inventory.variables, removed=True)
+    if len(names := [*operation.inventory.application_names, *removed]) > 1:
+        operation.say(f"  REWINDS     every application: {', '.join(names)}")
     if not operation.confirm("This replaces the data of all members.", answer=environment):
         return
     if primary is not None:
