@@ -201,9 +201,12 @@ def test_deploy_rollback_and_deploy_again_lose_nothing(
     ):
         with users(cluster.inventory, token) as load, pushing(trees, clone=True):
             cluster.done(*arguments)
-            cluster.require_healthy(release)
+            assert cluster.release() == release
         print(load.summary)
         require_nothing_lost(load)
+        # Not under this load, which saturates two cores. Brokers and workers then get too small a share of
+        # them (lab/create.yml) to finish a probe, and `status` rightly reports a timeout.
+        cluster.require_healthy(release)
         responses += load.releases
     for tree in trees:
         tree.prove()
