@@ -41,6 +41,8 @@ PATIENT_PROBE_SECONDS = 8.0
 LOADED_PROBE_SECONDS = 5.0
 # Public addresses are requested first: starting a probe on every host would inflate their response times.
 AHEAD_SECONDS = 0.3
+# Each starts several programs on every host. All at once, they would make a small host miss the timeouts.
+APPLICATIONS_AT_ONCE = 2
 
 EVERYWHERE = ("units", "disks", "certificates", "version", "fence")
 
@@ -66,23 +68,24 @@ _APPLICATION_FIELDS = (
 
 def gather(inventory: Inventory, connections: Connections) -> Facts:
     """The facts of the selected application, or else of all."""
-    additional = inventory.per_application[1:]
-    with ThreadPoolExecutor(len(additional) + 1) as pool:
-        pending = {
-            own.application_name: pool.submit(_gather, own, connections, OF_APPLICATION) for own in additional
-        }
-        facts = _gather(inventory, connections)
-    return replace(facts, additional={name: _merged(facts, own.result()) for name, own in pending.items()})
+    facts = _gather(inventory, connections, [*inventory.everyone])
+    reached = [name for name, node in facts.nodes.items() if not node.unreachable]
+
+    def additional(own: Inventory) -> tuple[str, Facts]:
+        return own.application_name, _merged(facts, _gather(own, connections, reached, OF_APPLICATION))
+
+    started = time.monotonic()
+    with ThreadPoolExecutor(APPLICATIONS_AT_ONCE) as pool:
+        by_name = dict(pool.map(additional, inventory.per_application[1:]))
+    return replace(facts, additional=by_name, seconds=facts.seconds + time.monotonic() - started)
 
 
 def _merged(shared: Facts, own: Facts) -> Facts:
-    nodes = {}
-    for name, node in shared.nodes.items():
-        part = own.nodes[name]
+    nodes = dict(shared.nodes)
+    for name, part in own.nodes.items():
+        node = nodes[name]
         nodes[name] = (
-            node
-            if node.unreachable
-            else part
+            part
             if part.unreachable
             else replace(
                 node,
@@ -95,7 +98,9 @@ def _merged(shared: Facts, own: Facts) -> Facts:
     return replace(shared, nodes=nodes, answers=own.answers)
 
 
-def _gather(inventory: Inventory, connections: Connections, only: Collection[str] = ()) -> Facts:
+def _gather(
+    inventory: Inventory, connections: Connections, hosts: Sequence[str], only: Collection[str] = ()
+) -> Facts:
     started = time.monotonic()
     responses: dict[str, Answer] = {}
     requests = [
@@ -107,7 +112,7 @@ def _gather(inventory: Inventory, connections: Connections, only: Collection[str
     _join(requests, until=started + AHEAD_SECONDS)
     query = cloud_targets.Query(inventory)
     nodes = probe_hosts(
-        inventory, connections, list(inventory.everyone.values()), extra_parts=("updates",), only=only
+        inventory, connections, [*map(inventory.host, hosts)], extra_parts=("updates",), only=only
     )
     _join(requests, until=started + HOSTS_TIMEOUT_SECONDS)
     timeout = Answer(None, round((time.monotonic() - started) * 1000), "timed out")

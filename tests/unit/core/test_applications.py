@@ -23,6 +23,7 @@ from bulkhead.operations.tiers.app_servers.pools import all_pools
 from bulkhead.operations.tiers.catalog import services_of
 from bulkhead.preflight.applications import name_problem
 from bulkhead.projects.applications.yaml_file import YamlFile
+from bulkhead.status.facts import gather
 from bulkhead.status.view import view
 from bulkhead.terminal import screen
 
@@ -143,6 +144,19 @@ def test_status_reports_hosts_once_and_pools_by_application():
     assert [subject for code, subject in findings if code == "pool_down"] == ["blog.web"]
     assert list(report.data()["applications"]) == ["shop", "blog"]
     assert "applications" not in view(inventory(), shared).data()
+
+
+def test_status_waits_only_once_for_a_dead_host(monkeypatch):
+    nodes, probed = facts(db3=gone("db3")).nodes, []
+
+    def probe_hosts(own, _connections, hosts, **_):
+        probed.append((own.application_name, "db3" in [host.name for host in hosts]))
+        return {host.name: nodes[host.name] for host in hosts}
+
+    monkeypatch.setattr("bulkhead.status.facts.probe_hosts", probe_hosts)
+    monkeypatch.setattr("bulkhead.status.outside.ask", Mock())
+    assert gather(cluster(), Mock()).additional["blog"].nodes["db3"].unreachable
+    assert probed == [("shop", True), ("blog", False)]
 
 
 def test_host_leaves_the_pools_and_caches_of_all_applications():
