@@ -162,6 +162,11 @@ def probe_hosts(
     return nodes
 
 
+def tier_parts(*groups: str) -> list[str]:
+    """For `only`. A host that runs every tier needs several times as long for all parts."""
+    return [*EVERYWHERE, *(part for group in groups for part in TIERS[group].facts)]
+
+
 def _as_node(name: str, outcome: HostFacts | Error) -> HostFacts:
     if isinstance(outcome, SettingsError):
         raise outcome

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
 from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections, ssh_command
@@ -25,6 +25,7 @@ class Remote:
     """Hosts of an inventory, over SSH: the given ones, or else those of `group`, or else all."""
 
     group = ""
+    parts: Sequence[str] = ()  # of the probe. Default: those of all tiers on the host
 
     def __init__(
         self,
@@ -41,7 +42,8 @@ class Remote:
         self._hosts = {host.name: host for host in hosts}
 
     def _nodes(self) -> dict[str, HostFacts]:
-        return facts.probe_hosts(self._inventory, self._connections, list(self._hosts.values()), patient=True)
+        hosts = list(self._hosts.values())
+        return facts.probe_hosts(self._inventory, self._connections, hosts, patient=True, only=self.parts)
 
     def _read(self, host: str, command: str, seconds: float = COMMAND_TIMEOUT_SECONDS) -> str:
         """The output of a read-only command, which needs no lock."""

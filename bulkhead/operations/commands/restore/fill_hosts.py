@@ -202,7 +202,7 @@ class TargetEnvironment(Remote):
         self.database = str(inventory.application["name"])  # also the name of its owner
         primary = RealDatabases(inventory, connections, actions).leader()
         if primary is None:
-            raise RefusedError(f"PostgreSQL of {self.name} has no primary.", hint="See why: bulkhead status")
+            raise RefusedError(f"PostgreSQL of {self.place} has no primary.", hint="See why: bulkhead status")
         self.primary = inventory.host(primary)
         self.workers = inventory.hosts("workers") if needs_workers(inventory.application) else []
         self.swapped_at = 0

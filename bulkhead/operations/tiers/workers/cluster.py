@@ -136,7 +136,8 @@ class RealWorkerCluster(Remote):
     def inspect(self) -> tuple[Mapping[str, HostFacts], rabbitmq.BrokerCluster | None]:
         """Returns the worker hosts, and the broker cluster as its best-informed member sees it."""
         hosts = [*self._hosts.values(), *self._brokers]
-        nodes = facts.probe_hosts(self._inventory, self._connections, hosts, patient=True)
+        parts = facts.tier_parts("workers", "brokers")
+        nodes = facts.probe_hosts(self._inventory, self._connections, hosts, patient=True, only=parts)
         brokers = broker_facts.seen_by_brokers(nodes.values())
         return {name: nodes[name] for name in self._hosts}, brokers
 

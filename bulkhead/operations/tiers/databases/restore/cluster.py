@@ -23,6 +23,7 @@ from bulkhead.operations.tiers.databases.restore import clients
 from bulkhead.operations.tiers.databases.restore.choice import source_from
 from bulkhead.operations.tiers.databases.restore.plan import DatabaseHost, RestorePlan
 from bulkhead.operations.tiers.databases.restore.source import Backup, Source
+from bulkhead.status.facts import tier_parts
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.units import byte_count
 from bulkhead.terminal.screen import clock
@@ -109,6 +110,8 @@ class Databases(Protocol):
 
 
 class RealDatabases(Remote):
+    parts = tier_parts("databases")
+
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
         super().__init__(inventory, connections, actions, fencing.members(inventory, connections))
         self.connections = connections
