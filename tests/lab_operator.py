@@ -61,9 +61,14 @@ def killed(*arguments: str, when: Callable[[], object]) -> None:
             command, cwd=project(), stdout=log, stderr=log, start_new_session=True
         ) as process:
             try:
-                wait_until(when, RECOVERY_SECONDS, "the step at which to kill the command", poll_seconds=1)
+                step = "the step at which to kill the command"
+                wait_until(
+                    lambda: process.poll() is not None or when(), RECOVERY_SECONDS, step, poll_seconds=1
+                )
+                assert process.returncode is None, f"it exited before {step}: see {LOG}"
             finally:
-                os.killpg(process.pid, signal.SIGKILL)
+                if process.returncode is None:
+                    os.killpg(process.pid, signal.SIGKILL)
     wait_until(lambda: not status()["operation"], RECOVERY_SECONDS, "the lock is free", poll_seconds=3)
 
 

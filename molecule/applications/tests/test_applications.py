@@ -74,6 +74,9 @@ def test_adding_an_application_loses_no_request():
     shutil.copytree(STATE / "shop", STATE / "blog", dirs_exist_ok=True)
     edit(f"source: {STATE / 'blog'}", "application", "source")
     edit('python: "3.12"', "application", "python")
+    edit("pooling: transaction", "application", "pooling")
+    assert "/srv/blog" in bulkhead("converge", "--dry-run")
+    assert on("host1", "find /etc /srv -name '*blog*'") == ""
     with writing("shop"):
         bulkhead("converge")
         bulkhead("deploy", "--app", "blog", "--yes")
@@ -142,6 +145,17 @@ def test_maintenance_mode_closes_one_site():
         bulkhead("maintenance.off", "--app", "blog", "--yes")
 
 
+def test_drain_ends_the_steering_of_its_application():
+    marks = "/usr/local/lib/bulkhead/haproxy-marks"
+    read = (
+        "cd /usr/local/lib/bulkhead/python && python3 -Bc "
+        "'from bulkhead.node.load_balancers.haproxy_socket import *; "
+        'print(ask(ADMIN_SOCKET, "get var proc.preferred_until.blog"))\''
+    )
+    assert "<0>" not in on("host1", f"{marks}-blog prefer host2 600 && {read}")
+    assert "<0>" in on("host1", f"{marks} drain host2 && {read} && {marks} ready host2")
+
+
 def test_bad_release_of_one_is_rolled_back():
     views = STATE / "blog/journal/views.py"
     views.write_text(views.read_text().replace("Row.objects.create(number=number)", "raise RuntimeError"))
@@ -162,8 +176,23 @@ def test_saturating_one_fails_no_request_of_the_other():
     assert any(problem.startswith("503") for problem in problems)
 
 
-def test_restoring_one_leaves_the_other_serving():
+def test_killed_restore_changes_no_data():
     take_backup()
+    target = f"{datetime.now(UTC):%F %T.%f} UTC"
+    get("blog", "/rows/4", "POST")
+    with writing("shop"):
+        lab_operator.killed(
+            *("db.restore", "--app", "blog", "--to", target, "--yes"),
+            when=lambda: "into a new database" in lab_operator.LOG.read_text(),
+        )
+    assert 4 in get("blog", "/rows")
+    hints = "\n".join(finding["hint"] for finding in status()["findings"])
+    assert "db.restore --app blog --to" in hints
+    host = re.findall(r"a temporary copy on (\w+)", lab_operator.LOG.read_text())[-1]
+    bulkhead("db.restore", "--into", host, "--remove", "--yes")
+
+
+def test_restoring_one_leaves_the_other_serving():
     get("blog", "/rows/1", "POST")
     rows, target = get("blog", "/rows"), datetime.now(UTC)
     get("blog", "/rows/2", "POST")
@@ -182,6 +211,9 @@ def test_staging_gets_a_copy_of_the_data():
     with writing("shop"):
         bulkhead("db.copy", "--app", "blog", "--from", "shop", "--yes")
     assert rows <= set(get("blog", "/rows"))
+    bulkhead("drain", "host1", "--yes")
+    bulkhead("undrain", "host1", "--yes")
+    assert on("host1", "cd /var/lib/bulkhead; ls drained*") == "drained-blog"
     store("shop")
     for host in HOSTS:
         bulkhead("undrain", host, "--app", "blog", "--yes")
