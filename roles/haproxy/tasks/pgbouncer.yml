@@ -22,6 +22,8 @@
            'haproxy_pgbouncer_port': 0, '__haproxy_can_hold': false}) }}
   when:
     - __haproxy_live.content is defined
+    # A new host may have Debian's configuration, from playbooks/packages.yml.
+    - "'frontend public' in __haproxy_live.content | b64decode"
     - "'frontend postgres_primary_pooled' not in __haproxy_live.content | b64decode"
   register: __haproxy_pooled_ports
 
