@@ -271,6 +271,7 @@ def test_recover_brings_both_back():
     on("host1", "systemctl stop 'bulkhead-catch-up*' 'shop-*' 'blog-*'")
     on("host1", "systemctl stop garage-proxy garage patroni etcd rabbitmq-server")
     on("host1", "cd /var/lib; rm -rf garage/* postgresql/*/* etcd/* rabbitmq/mnesia/* /srv/shop /srv/blog")
+    on("host1", "rm /var/lib/rabbitmq/formed")
     on("host1", "rm /etc/systemd/system/*.wants/shop-* /etc/systemd/system/*.wants/blog-*")
     lab_operator.create_machines()
     bulkhead("recover", "--yes")
