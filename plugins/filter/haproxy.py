@@ -159,7 +159,13 @@ def haproxy_postgres_front_ends(
 ) -> list[Mapping[str, Any]]:
     """The front ends of PostgreSQL. If there is PgBouncer, each role has a second one that routes to it."""
     pooled = [
-        {**role, "name": f"{role['name']}_pooled", "port": role["port"] + 1000, "server_port": pgbouncer_port}
+        {
+            **role,
+            "name": f"{role['name']}_pooled",
+            "port": role["port"] + 1000,
+            "server_port": pgbouncer_port,
+            "tracks": role["name"],
+        }
         for role in roles
     ]
     return [*roles, *(pooled if pgbouncer_port else [])]

@@ -1,10 +1,11 @@
 """Runs a rendered load balancer with stand-ins for the application and Patroni, and loses the primary.
 
-    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress | --sites]
+    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress | --sites | --pooled]
 
 Prints the responses' statuses as JSON. A request that reaches the application without a primary gets 500.
 With --progress, keeps the primary and prints the table `progress` at each stage of a slow request.
 With --sites, keeps it too, and fills the share of a second site that has a login.
+With --pooled, prints whether a session with PgBouncer is closed when the primary is lost.
 """
 
 import http.client
@@ -124,10 +125,23 @@ def observe_sites() -> dict[str, object]:
     return results | {"stuck": sorted({response.result() for response in stuck})}
 
 
+def observe_pooled_session() -> dict[str, object]:
+    with (
+        socket.create_server(("127.0.0.1", int(sys.argv[-1]))) as pgbouncer,
+        socket.create_connection(("127.0.0.1", 6432), timeout=60) as client,
+    ):
+        pgbouncer.settimeout(60)
+        with pgbouncer.accept()[0]:
+            set_primary("DOWN")
+            return {"closed": client.recv(1) == b""}
+
+
 def observe(clients: ThreadPoolExecutor) -> dict[str, object]:
     set_primary("UP")
     if "--sites" in sys.argv:
         return observe_sites()
+    if "--pooled" in sys.argv:
+        return observe_pooled_session()
     if "--progress" in sys.argv:
         return observe_progress(clients)
     results: dict[str, object] = {"before": request("POST")}

@@ -64,6 +64,10 @@ def test_requests_pass_after_the_time_limit(lose_primary) -> None:
     assert lose_primary("--for-good", haproxy_failover_hold_seconds=3)["after the time limit"] == [500, 500]
 
 
+def test_pooled_sessions_are_closed_with_the_primary(lose_primary) -> None:
+    assert lose_primary("--pooled", "7432", haproxy_pgbouncer_port=7432) == {"closed": True}
+
+
 def test_switchover_waits_for_running_requests_but_not_for_streams_or_held_ones(lose_primary) -> None:
     counts = {stage: awaiting_response(table) for stage, table in lose_primary("--progress").items()}
     assert counts == {"idle": 0, "running": 1, "one streaming, one held": 0, "finished": 0}

@@ -16,6 +16,7 @@ from bulkhead.errors import Error
 HOLD_SECONDS = 15
 ANSWER_SECONDS = 5.0
 POLL_SECONDS = 0.05
+# The second one tracks the first and ignores its command, unless 0.3.0 or older configured it.
 BACK_ENDS = ("postgres_primary", "postgres_primary_pooled")
 
 SHOW_PROGRESS = "show table progress"  # templates/haproxy/shared.cfg.j2
