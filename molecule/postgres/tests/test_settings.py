@@ -33,6 +33,11 @@ def databases(connections: int) -> list[dict[str, Any]]:
     return [database | budget for database in json.loads(result.stdout)["postgres_databases"]]
 
 
+def connection_limit() -> int:
+    query = f"SELECT rolconnlimit FROM pg_roles WHERE rolname = '{login()['user']}'"
+    return int(superuser(leader() or "", query))
+
+
 def change(connections: int) -> tuple[str | None, dict[str, float], Numbers]:
     """Returns the former primary, the members' start times, and the rows acknowledged during the change."""
     wait_until_healthy()
@@ -48,11 +53,24 @@ def change(connections: int) -> tuple[str | None, dict[str, float], Numbers]:
     print(f"\n{len(numbers.acknowledged)} rows acknowledged, longest gap {numbers.longest_gap:.1f} s")
     assert not [member for member in ask("cluster")["members"] if "pending_restart" in member]
     assert {superuser(member, "SHOW max_connections") for member in MEMBERS} == {str(connections)}
-    limit = f"SELECT rolconnlimit FROM pg_roles WHERE rolname = '{login()['user']}'"
-    assert superuser(leader() or "", limit) == str(connections // 4)
+    assert connection_limit() == connections // 4
     assert numbers.missing(leader() or "") == set()
     assert numbers.longest_gap < 35  # the limit promised for a lost primary
     return old, before, numbers
+
+
+@only_long
+def test_logins_are_updated_by_a_new_primary_that_needed_no_restart() -> None:
+    wait_until_healthy()
+    old = leader()
+    variables = {
+        "postgres_memory_megabytes": f"{{{{ 384 if inventory_hostname == '{old}' else 512 }}}}",
+        "postgres_databases": databases(23),
+    }
+    run = converge("--tags", "postgres", "--extra-vars", json.dumps(variables))
+    assert run.returncode == 0, run.stdout[-4000:]
+    assert leader() != old
+    assert connection_limit() == 23
 
 
 @only_long

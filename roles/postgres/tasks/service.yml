@@ -108,3 +108,16 @@
 - name: Restart members that need it
   ansible.builtin.include_tasks: restart_waiting.yml
   when: not __postgres_bare and not ansible_check_mode and __postgres_self.json.pending_restart | default(false)
+
+# The next tasks run on the primary. After a restart, that can be a member that needed none itself.
+- name: Find the primary again
+  bulkhead_wait:
+    uri:
+      url: "{{ __postgres_rest_url }}/cluster"
+      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+    until: result.json.members | default([]) | selectattr('role', 'equalto', 'leader') | length == 1
+    seconds: "{{ __postgres_ha_loop_deadline_seconds }}"
+  check_mode: false # read-only
+  when: not __postgres_bare
+  register: __postgres_cluster
+  tags: covered

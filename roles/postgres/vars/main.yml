@@ -54,9 +54,8 @@ __postgres_cluster_settings:
       wal_keep_size: "{{ __postgres_wal_keep_megabytes }}MB"
 __postgres_wal_keep_megabytes: "{{ postgres_kept_wal_megabytes // 2 }}"
 
-# The members and the primary, as Patroni reports them.
-__postgres_seen: "{{ (__postgres_after.json | default(__postgres_cluster.json)).members }}"
-__postgres_leader: "{{ __postgres_seen | selectattr('role', 'equalto', 'leader') | map(attribute='name') | first }}"
+__postgres_leader: >-
+  {{ __postgres_cluster.json.members | selectattr('role', 'equalto', 'leader') | map(attribute='name') | first }}
 __postgres_is_leader: "{{ __postgres_leader == inventory_hostname }}"
 
 # For what Patroni does within two or three HA loops, also on a busy host.
