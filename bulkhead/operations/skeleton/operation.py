@@ -66,6 +66,8 @@ class Operation:
         if self.dry_run:
             self.say("Dry run: nothing was changed.")
             return False
+        if self.inventory.whole and self.inventory.has_several and answer == "yes":
+            question = f"Application {self.inventory.application_name}: {question}"
         screen.confirm(question, yes=self.yes, answer=answer)
         return True
 

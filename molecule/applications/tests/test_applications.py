@@ -176,8 +176,13 @@ def test_saturating_one_fails_no_request_of_the_other():
     assert any(problem.startswith("503") for problem in problems)
 
 
-def test_killed_restore_changes_no_data():
+@pytest.fixture(scope="module")
+def backup():
     take_backup()
+
+
+@pytest.mark.usefixtures("backup")
+def test_killed_restore_changes_no_data():
     target = f"{datetime.now(UTC):%F %T.%f} UTC"
     get("blog", "/rows/4", "POST")
     with writing("shop"):
@@ -192,6 +197,7 @@ def test_killed_restore_changes_no_data():
     bulkhead("db.restore", "--into", host, "--remove", "--yes")
 
 
+@pytest.mark.usefixtures("backup")
 def test_restoring_one_leaves_the_other_serving():
     get("blog", "/rows/1", "POST")
     rows, target = get("blog", "/rows"), datetime.now(UTC)

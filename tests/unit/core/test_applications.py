@@ -19,6 +19,7 @@ from bulkhead.node.errors import Refusal
 from bulkhead.operations.commands.logs.query import Options, query_of
 from bulkhead.operations.commands.restore.application import is_meant
 from bulkhead.operations.commands.restore.fill import load_source
+from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.app_servers.pools import all_pools
 from bulkhead.operations.tiers.catalog import services_of
 from bulkhead.preflight.applications import name_problem
@@ -91,6 +92,14 @@ def test_command_never_guesses(command):
         select(command, None, cluster())
     assert select(command, "blog", cluster()).application_name == "blog"
     assert select(command, None, cluster(BLOG | {"removed": True})).application_name == "shop"
+
+
+def test_confirmation_names_the_selected_application(monkeypatch):
+    questions = []
+    monkeypatch.setattr(screen, "confirm", lambda question, **_: questions.append(question))
+    for selected in (cluster().for_application("blog"), cluster()):
+        Operation(selected, "drain").confirm("Drain?")
+    assert questions == ["Application blog: Drain?", "Drain?"]
 
 
 def test_restore_needs_an_application_or_all():

@@ -59,11 +59,11 @@ class Replacement(ABC):
         target = self._target
         if target.workers:
             self._steps.step(
-                f"stop workers, schedulers and timers in {target.name}; running tasks finish first"
+                f"stop workers, schedulers and timers of {target.name}; running tasks finish first"
             )
             self._drained = True
             target.drain(self._record)
-        self._steps.step(f"swap the databases in {target.name}", host=target.primary.name)
+        self._steps.step(f"swap the databases of {target.name}", host=target.primary.name)
         with signals.undisturbed():
             self._data = "is either unchanged or completely replaced"
             target.swap()
