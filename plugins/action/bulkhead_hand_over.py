@@ -2,7 +2,8 @@
 
     tier       databases or caches
     suffix     for caches: that of an additional application
-    standbys   for databases: the members that can take over, as Patroni lists them
+    standbys   for databases: the members that can take over, as Patroni lists them. Without any, PostgreSQL
+               restarts in place
 
 The load balancers hold requests meanwhile. That needs several commands on several hosts within a second, so
 this uses the connections of Bulkhead's operations. If those cannot reach the host, it warns, changes nothing,
@@ -52,7 +53,7 @@ class ActionModule(ActionBase):
                 return {"changed": False}
             try:
                 if tier == "databases":
-                    successor = str(min(arguments["standbys"], key=_lag)["name"])
+                    successor = str(min(arguments["standbys"], key=_lag, default={"name": host})["name"])
                     switchover.hand_over(switchover.Switchover(host, successor, 0), RealMembers(*access))
                 else:
                     suffix = str(arguments["suffix"])

@@ -2,6 +2,7 @@
 
 The arguments are the candidate's name and a timeout in seconds. Prints nothing once the candidate is the
 primary, and otherwise the reason. Patroni's own response can be a second late, while clients wait.
+If the candidate is the primary itself, it restarts in place.
 """
 
 import contextlib
@@ -65,6 +66,17 @@ def request(patroni: Patroni, candidate: str) -> io.FileIO:
     return io.FileIO(reading)
 
 
+def restart(patroni: Patroni) -> io.BytesIO:
+    """Like request(), but waits for the response, because this member is also the primary before."""
+    try:
+        patroni.ask("/restart", {"role": "primary"})
+    except TimeoutError:
+        pass  # the restart continues
+    except OSError as error:
+        return io.BytesIO(str(error).encode())
+    return io.BytesIO()
+
+
 def switch(candidate: str, seconds: float) -> str:
     patroni = Patroni(yaml.safe_load(SETTINGS.read_text()))
     urls = {member["name"]: member["api_url"] for member in patroni.ask("/cluster")["members"]}
@@ -72,7 +84,7 @@ def switch(candidate: str, seconds: float) -> str:
         return "it is no longer in the cluster"
     context = ssl.create_default_context(cafile=patroni.settings["ctl"]["cacert"])
     let_work_finish()
-    pipe = request(patroni, candidate)
+    pipe = restart(patroni) if candidate == patroni.name else request(patroni, candidate)
     deadline = time.monotonic() + seconds
     while not is_primary(urllib.parse.urlsplit(urls[candidate]).netloc, context):
         if refusal := pipe.read():

@@ -63,6 +63,10 @@ def store(name):
     return key
 
 
+def max_connections():
+    return int(on("host1", "sudo -iu postgres psql -Atc 'SHOW max_connections'"))
+
+
 def edit(text, *path):
     (entries := YamlFile(ENTRIES)).set(text, "applications", "blog", *path)
     ENTRIES.write_text(entries.text)
@@ -122,9 +126,9 @@ def test_each_has_limits_for_memory_and_connections():
     for own in load().per_application:
         name, megabytes = own.application_name, own.application["pools"]["web"]["memory_megabytes"]
         assert int(on("host1", f"systemctl show --value -p MemoryMax '{name}-web@*'")) == megabytes * 2**20
-    query = "SELECT rolconnlimit FROM pg_roles WHERE rolname IN ('shop', 'blog'); SHOW max_connections"
-    shop, blog, total = map(int, on("host1", f'sudo -iu postgres psql -Atc "{query}"').split())
-    assert 0 < min(shop, blog) < shop + blog < total
+    query = "SELECT rolconnlimit FROM pg_roles WHERE rolname IN ('shop', 'blog')"
+    shop, blog = map(int, on("host1", f'sudo -iu postgres psql -Atc "{query}"').split())
+    assert 0 < min(shop, blog) < shop + blog < max_connections()
 
 
 def test_metrics_and_logs_name_the_application():
@@ -287,10 +291,11 @@ def test_recover_brings_both_back():
 
 
 def test_removal_keeps_the_data_until_it_is_deleted():
-    count = len(get("blog", "/rows"))
+    count, connections = len(get("blog", "/rows")), max_connections()
     bulkhead("app.delete", "blog", "--yes", exit_code=RefusedError.exit_code)
     with writing("shop"):
         bulkhead("app.remove", "blog", "--yes")
+        assert max_connections() < connections
         for host in HOSTS:
             assert on(host, "systemctl list-units --no-legend --type=service,socket,timer '*blog*'") == ""
         assert on("host1", "sudo -iu postgres psql -Atc 'SELECT count(id) FROM journal_row' blog") == str(

@@ -75,7 +75,13 @@
         delay: 2
       when: __postgres_hand_over is not skipped
 
-    - name: Restart the primary without a switchover
+    - name: Restart the primary in place while the load balancers hold requests
+      bulkhead_hand_over:
+        tier: databases
+      register: __postgres_in_place
+      when: inventory_hostname in __postgres_leads and __postgres_leader_first
+
+    - name: Restart the primary in place without holding requests
       ansible.builtin.uri:
         url: "{{ __postgres_rest_url }}/restart"
         method: POST
@@ -88,7 +94,7 @@
         url_password: "{{ postgres_rest_password }}"
         force_basic_auth: true
         timeout: "{{ postgres_wait_seconds }}"
-      when: inventory_hostname in __postgres_leads and __postgres_leader_first
+      when: __postgres_in_place is not skipped and __postgres_in_place is not changed
       changed_when: true
       no_log: true
 

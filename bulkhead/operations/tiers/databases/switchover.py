@@ -68,7 +68,7 @@ def _why_lagging(name: str, cluster: patroni.PostgresCluster) -> str:
 
 
 def hand_over(planned: Switchover, members: Members) -> None:
-    """Returns when the candidate accepts writes."""
+    """Returns when the candidate accepts writes. If it is the primary itself, it restarts in place."""
     members.work(planned.leader, CHECKPOINT, HAND_OVER_SECONDS)
     prepared = (  # the released protocol has only follow()
         members.prepare_follow(planned.leader, planned.candidate, HAND_OVER_SECONDS)
@@ -77,9 +77,8 @@ def hand_over(planned: Switchover, members: Members) -> None:
     )
     with prepared as follow, members.clients_held() as redirect:
         if reason := members.switch(planned.leader, planned.candidate, HAND_OVER_SECONDS):
-            raise FailedError(
-                f"{planned.candidate} did not take over from {planned.leader}: {reason}.", hint=STATUS
-            )
+            action = "restart" if planned.candidate == planned.leader else f"take over from {planned.leader}"
+            raise FailedError(f"{planned.candidate} did not {action}: {reason}.", hint=STATUS)
         follow()
         redirect(planned.leader, planned.candidate)
     try:

@@ -9,3 +9,5 @@ lb_drain_notice_seconds: 3
 haproxy_rate_limit_exempt: [198.18.62.1]
 haproxy_threads: 1
 firewall_enabled: true
+# So that adding and removing blog changes max_connections, which restarts PostgreSQL.
+pgbouncer_connections: 100
