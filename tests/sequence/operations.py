@@ -67,7 +67,9 @@ def recreate(cluster: Cluster, host: str) -> None:
     if host in cluster.hosts("load_balancers"):
         _fail_back(cluster)
     if host in cluster.hosts("app_servers"):
-        cluster.bulkhead("deploy", cluster.release.id, "--bake", "0", "--yes")
+        for own in cluster.applications:
+            name = own.inventory.application_name
+            cluster.bulkhead("deploy", own.release.id, "--app", name, "--bake", "0", "--yes")
     if host == BACKUP_HOST:
         first_backup(cluster)
 
