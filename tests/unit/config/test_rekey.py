@@ -70,7 +70,9 @@ def test_stage_of_a_new_ca_is_repeated_until_it_succeeds(tmp_path, monkeypatch, 
             raise FailedError("A host is down.")
 
     def replace():
-        inventory = SimpleNamespace(variables=secrets.read(file), everyone={}, environment_name="shop")
+        inventory = SimpleNamespace(
+            variables=secrets.read(file), everyone={}, environment_name="shop", whole=None
+        )
         authority.replace(Operation(inventory, "secrets.replace-ca", yes=True), converge)
 
     with pytest.raises(FailedError):
