@@ -32,12 +32,12 @@ def test_recover_restores_the_rows_and_the_last_live_revision() -> None:
     (source / "NOTES").write_text("A change, so that this commit is a new release.\n")
     commit()
     cluster.bulkhead("deploy", "--app=journal", "--bake", "0", "--yes")
-    release = cluster.deployed_release_id()
+    release, edition = cluster.deployed_release_id(), cluster.read("/")["edition"]
     first_backup(cluster)
     with cluster.write_load():
         cluster.wait_for_write()
     rows = [sorted(own.read("/rows")) for own in cluster.applications]
-    (source / "edition").write_text("0\n")
+    (source / "edition").write_text(f"{edition + 1}\n")
     (source / "journal/migrations/0002_fails.py").write_text(FAILING_MIGRATION)
     commit()
     archive = "cd / && sudo -u postgres pgbackrest --stanza=sequence check"  # waits for PostgreSQL's archiver
@@ -50,5 +50,5 @@ def test_recover_restores_the_rows_and_the_last_live_revision() -> None:
     cluster.bulkhead("recover", "--yes")
 
     assert cluster.deployed_release_id() == release
-    assert cluster.read("/")["edition"] == cluster.release.edition
+    assert cluster.read("/")["edition"] == edition
     assert [sorted(own.read("/rows")) for own in cluster.applications] == rows
