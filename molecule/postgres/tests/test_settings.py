@@ -2,8 +2,6 @@
 
 import json
 import ssl
-import subprocess
-from typing import Any
 
 import pytest
 import testinfra
@@ -24,13 +22,10 @@ from cluster import (
 from tests.scenario import only_long
 
 
-def databases(connections: int) -> list[dict[str, Any]]:
+def databases(connections: int) -> str:
     """The inventory's databases with another budget. In practice it grows together with max_connections."""
-    result = subprocess.run(
-        ["ansible-inventory", "--host", "db1"], check=True, capture_output=True, text=True
-    )
     budget = {"connections": connections, "limit": connections}
-    return [database | budget for database in json.loads(result.stdout)["postgres_databases"]]
+    return f"{{{{ query('per_application', '__postgres_database') | map('combine', {budget}) | list }}}}"
 
 
 def connection_limit() -> int:
