@@ -107,16 +107,16 @@ def stored() -> Iterator[Stored]:
 
 @pytest.mark.usefixtures("stored")
 def test_status_only_says_that_a_converge_is_due() -> None:
-    """Between releases, the last one has the same version, and `status` names the new services."""
+    """Between releases, the last one has the same version, and `status` names any new services."""
     is_older = f'__version__ = "{__version__}"' not in (project() / "bulkhead/__init__.py").read_text()
-    expected = {"version_outdated" if is_older else "service_not_installed"}
+    expected = [{"version_outdated"}] if is_older else [set(), {"service_not_installed"}]
 
     def codes(report: dict[str, Any]) -> set[str]:
         return {finding["code"] for finding in report["findings"]}
 
-    report = poll_until(status, lambda report: codes(report) == expected, seconds=60, poll_seconds=3)
+    report = poll_until(status, lambda report: codes(report) in expected, seconds=60, poll_seconds=3)
     assert bool(report["outdated"]) == is_older
-    assert codes(report) == expected, json.dumps(report["findings"], indent=2)
+    assert codes(report) in expected, json.dumps(report["findings"], indent=2)
 
 
 def test_broker_can_be_patched_before_the_converge(stored: Stored) -> None:
