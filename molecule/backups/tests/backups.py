@@ -12,6 +12,7 @@ import testinfra
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
+from bulkhead.node.database_restore.recovery import SIZES
 from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
@@ -128,6 +129,9 @@ def restored(time: str) -> Iterator[str]:
     how = f"--type=time --target='{time}' --target-action=promote"
     try:
         on_node(host, f"{PGBACKREST} --pg1-path={COPY} --archive-mode=off {how} restore")
+        # Like db.restore, ignore the backup's file: Patroni may have been rewriting it.
+        query = f"SELECT name || '=' || setting FROM pg_settings WHERE name IN {tuple(SIZES.values())}"
+        on_node(host, f"echo {shlex.quote(superuser(host, query))} > {COPY}/postgresql.conf")
         on_node(host, f"echo local all all trust > {COPY}/hba")
         on_node(host, f"{PG_CTL} -o '{OPTIONS}' -l {COPY}/log --wait start")
         # It accepts read-only queries before recovery reaches the target.

@@ -56,6 +56,19 @@ def switch_wal() -> str:
     return segment
 
 
+def test_backup_with_an_empty_postgresql_conf_restores() -> None:
+    """Patroni rewrites the file in place, so a backup can read it while it is empty."""
+    on_node(leader(), f"truncate --size=0 {superuser(leader(), 'SHOW config_file')}")
+    work("full")
+    at = create("before_target")
+    create("after_target")
+
+    assert backups()[-1]["label"] in bulkhead("db.restore", "--to", at, "--no-backup")
+    wait_until_healthy()
+    assert existing("before_target", "after_target") == ["before_target"]
+    assert superuser(leader(), "SHOW ssl") == "on"
+
+
 def test_restore_from_a_replaced_repository_after_a_switchover() -> None:
     bulkhead("db.switchover")
     wait_until_healthy()
