@@ -201,9 +201,11 @@
     # a container, systemd treats the arguments of PID 1 as the kernel command line.
     lab_kinds:
       shared: >-
-        {{ ['--systemd=always', '--cap-add=NET_ADMIN,NET_RAW,SYS_ADMIN,SYS_NICE']
+        {{ ['--systemd=always', '--cgroupns=private', '--cap-add=NET_ADMIN,NET_RAW,SYS_ADMIN,SYS_NICE']
+           + (['--volume=' ~ lab_container ~ '.disk:/disk'] if lab_disk_megabytes is defined else [])
            + (['--sysctl'] | product(lab_sysctls | default([])) | map('join', '=') | list)
-           + ['localhost/bulkhead-' ~ lab_image | default(lab_default_image) ~ ':latest', '/sbin/init']
+           + ['localhost/bulkhead-' ~ lab_image | default(lab_default_image) ~ ':latest']
+           + ['sh', '-c', lookup('ansible.builtin.file', playbook_dir ~ '/boot'), 'boot']
            + (['systemd.wants='] | product(['cloud-init.target', 'systemd-networkd.service',
               'systemd-networkd-wait-online.service'] if lab_cloud_image | default(false) else []) | map('join')
               | list) }}
@@ -229,8 +231,23 @@
       ansible.builtin.meta: end_host
       when: lab_status == 'running'
 
+    # podman mounts the image while the host runs.
+    - name: Create an empty small disk
+      ansible.builtin.shell:
+        cmd: |
+          set -e
+          image={{ lab_state | quote }}/nodes/{{ inventory_hostname }}.ext4
+          podman volume rm --force {{ lab_container }}.disk
+          rm -f "$image"
+          mke2fs -q -t ext4 "$image" {{ lab_disk_megabytes | int }}M
+          podman volume create --label=bulkhead.state={{ lab_state | quote }} \
+              --opt=type=ext4 --opt=o=loop --opt=device="$image" {{ lab_container }}.disk
+      when: lab_status == 'absent' and lab_disk_megabytes is defined
+      changed_when: true
+
     - name: Create the container
       ansible.builtin.command:
+        expand_argument_vars: false
         argv: >-
           {{
             ['podman', 'create', '--name=' ~ lab_container,

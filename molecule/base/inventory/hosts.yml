@@ -2,7 +2,7 @@
 all:
   hosts:
     base1: {ansible_host: 198.18.10.11, lab_hostname: base1} # as on AWS
-    base2: {ansible_host: 198.18.10.12}
+    base2: {ansible_host: 198.18.10.12, lab_disk_megabytes: 1024}
   vars:
     lab_name: bulkhead-base
     lab_network: 198.18.10.0/24
