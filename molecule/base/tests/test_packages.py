@@ -8,6 +8,7 @@ import subprocess
 import pytest
 import testinfra
 
+from bulkhead.config.places import FILES
 from tests.lab_operator import container, on, run
 from tests.scenario import wait_until
 
@@ -28,7 +29,7 @@ def playbook(tmp_path, monkeypatch):
     def command(*tiers: str) -> list[str]:
         file.write_text(json.dumps({tier: {"hosts": {HOST: None}} for tier in tiers}))
         monkeypatch.setenv("ANSIBLE_INVENTORY", f"{os.environ['ANSIBLE_INVENTORY']},{file}")
-        return ["ansible-playbook", "playbooks/packages.yml"]
+        return ["ansible-playbook", str(FILES / "playbooks/packages.yml")]
 
     return command
 
