@@ -16,6 +16,7 @@ from tests.sequence.site import Site
 
 PAUSE_SECONDS = 0.5
 RECOVERY_SECONDS = 300
+RUNNING_SECONDS = 5  # a job that was sent this close to a crash may have been running
 PATHS = {"reads": "/", "rows": "/rows/{}", "jobs": "/jobs/{}"}
 
 
@@ -42,12 +43,14 @@ class Counts:
     lost_rows: int = 0
     jobs: int = 0  # confirmed
     lost_jobs: int = 0
+    interrupted_jobs: int = 0
 
     def __str__(self) -> str:
         failures = "".join(f"\n  {request}" for request in self.failed[:20])
         return (
             f"{len(self.failed)} of {self.requests} requests failed, {self.lost_rows} of {self.rows} rows "
-            f"and {self.lost_jobs} of {self.jobs} jobs were lost.{failures}"
+            f"and {self.lost_jobs} of {self.jobs} jobs were lost; "
+            f"{self.interrupted_jobs} running jobs were interrupted.{failures}"
         )
 
 
@@ -55,6 +58,11 @@ class Load:
     def __init__(self, site: Site) -> None:
         self._site = site
         self._requests: list[Request] = []
+        self._crashed_at = 0.0
+
+    def note_crash(self) -> None:
+        """With Celery's defaults, a task that is running now is not repeated if it fails."""
+        self._crashed_at = time.time()
 
     @contextmanager
     def running(self) -> Iterator[Load]:
@@ -104,6 +112,12 @@ class Load:
             }
             for kind, sign in (("rows", 1), ("jobs", -1))
         }
+        running = expected["jobs"] & {
+            -request.number
+            for request in everything
+            if request.kind == "jobs" and abs(request.sent - self._crashed_at) < RUNNING_SECONDS
+        }
+        expected["jobs"] -= running
         stored = poll_until(
             lambda: set(self._site.request("GET", "/rows", self._site.addresses[0]) or ()),
             lambda numbers: numbers >= expected["rows"] | expected["jobs"],
@@ -118,5 +132,6 @@ class Load:
             for kind in ("rows", "jobs")
         )
         counts.lost_rows, counts.lost_jobs = len(expected["rows"] - stored), len(expected["jobs"] - stored)
+        counts.interrupted_jobs = len(running - stored)
         print(f"\n{title} ({seconds:.0f} s): {counts}")
         assert (counts.lost_rows, counts.lost_jobs) == (0, 0), f"{title}: {counts}"

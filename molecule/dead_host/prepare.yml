@@ -1,7 +1,4 @@
 ---
-- name: An application with rows and jobs
-  ansible.builtin.import_playbook: ../hosts/prepare.yml
-
 - name: DNS on the outsider
   hosts: localhost
   connection: local

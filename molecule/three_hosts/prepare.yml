@@ -1,7 +1,4 @@
 ---
-- name: An application with rows and jobs
-  ansible.builtin.import_playbook: ../hosts/prepare.yml
-
 # The variables that it writes turn ACME on, so this scenario can reach no other CA.
 - name: An ACME server on the outsider
   hosts: localhost

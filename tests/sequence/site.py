@@ -1,4 +1,4 @@
-"""The application of molecule/sequence as its users reach it: over HTTPS, through the public addresses."""
+"""A scenario's application as its users reach it: over HTTPS, through the public addresses."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ TIMEOUT_SECONDS = 15
 # Longer than a load balancer holds requests during a failover. Otherwise a write could follow its timeout.
 PATIENT_SECONDS = 60
 WRITE_PAUSE_SECONDS = 0.4
+CSRF_TOKEN = "x" * 32  # Django compares the header with the cookie
 
 
 class Site:
@@ -28,6 +29,13 @@ class Site:
     def __init__(self, inventory: Inventory) -> None:
         self.addresses = inventory.public_addresses
         self._name = inventory.variables["public_names"][0]
+        self._headers = {
+            "Host": self._name,
+            "Accept": "application/json",
+            "Origin": f"https://{self._name}",
+            "Cookie": f"csrftoken={CSRF_TOKEN}",
+            "X-CSRFToken": CSRF_TOKEN,
+        }
         self._context = client_context(inventory)
 
     def request(self, method: str, path: str, address: str) -> Any:
@@ -41,7 +49,7 @@ class Site:
             with closing(connection):
                 connection.connect()
                 connection.sock.settimeout(self.response_seconds)
-                connection.request(method, path, headers={"Host": self._name})
+                connection.request(method, path, headers=self._headers)
                 response = connection.getresponse()
                 if response.status == 200:
                     return json.load(response), ""

@@ -10,6 +10,7 @@ all:
     databases: {hosts: {host1, host2, host3}}
     workers: {hosts: {host1, host2, host3}}
     brokers: {hosts: {host1, host2, host3}}
+    object_stores: {hosts: {host1, host2, host3}}
     builders: {hosts: {host3, host2, host1}}
     monitors: {hosts: {host2, host3}}
   vars:

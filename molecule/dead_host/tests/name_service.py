@@ -3,18 +3,12 @@
 import base64
 import os
 import random
-import threading
-import time
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from typing import Any
 
 import dns.message
 import dns.query
 import yaml
 
-from bulkhead.config import inventory
 from tests.lab_operator import STATE, container
 from tests.pebble import shell
 from tests.sequence.site import PATIENT_SECONDS, Site
@@ -73,40 +67,6 @@ class DnsSite(Site):
 
     def attempt(self, method: str, path: str, _address: str) -> tuple[Any, str]:
         return super().attempt(method, path, random.choice(lookup("A")))  # noqa: S311 - as resolvers do
-
-
-@contextmanager
-def sampled_clients(survivor: str) -> Iterator[dict[str, list[tuple[float, float, bool]]]]:
-    """Each kind of client sends a request every second, without waiting for the last one.
-
-    Yields, by kind: seconds from the block's start to the request, its duration, and whether it failed.
-    """
-    through_dns, direct = DnsSite(inventory.load()), Site(inventory.load())
-    direct.response_seconds = PATIENT_SECONDS
-    clients = {
-        "reads through DNS": (through_dns, "GET", "/"),
-        "reads at a live host": (direct, "GET", "/"),
-        "writes at a live host": (direct, "POST", "/rows/0"),
-        "jobs at a live host": (direct, "POST", "/jobs/0"),
-    }
-    samples, started, stop = {kind: [] for kind in clients}, time.time(), threading.Event()
-
-    def send(kind: str) -> None:
-        (site, method, path), sent = clients[kind], time.time()
-        failure = site.attempt(method, path, RECORDS[survivor][0])[1]
-        samples[kind].append((sent - started, time.time() - sent, bool(failure)))
-
-    def schedule() -> None:
-        while not stop.wait(1):
-            for kind in clients:
-                pool.submit(send, kind)
-
-    with ThreadPoolExecutor(len(clients) * PATIENT_SECONDS) as pool:
-        pool.submit(schedule)
-        try:
-            yield samples
-        finally:
-            stop.set()
 
 
 if __name__ == "__main__":

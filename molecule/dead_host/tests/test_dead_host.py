@@ -6,13 +6,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from name_service import RECORDS, TTL, DnsSite, sampled_clients, zone_lacks
+from name_service import RECORDS, TTL, DnsSite, zone_lacks
 
 from bulkhead.config import inventory
 from bulkhead.errors import RefusedError
-from bulkhead.status import outside
 from tests.lab_operator import (
-    INVENTORY,
     RECOVERY_SECONDS,
     STATE,
     bulkhead,
@@ -24,9 +22,9 @@ from tests.lab_operator import (
     on,
     run,
     take_backup,
-    use_editable_inventory,
 )
 from tests.load import Load
+from tests.ordinary.visitors import FAILING_SECONDS, clients_at, visitors
 from tests.pebble import shell
 from tests.scenario import wait_until
 from tests.sequence.site import Site
@@ -34,12 +32,14 @@ from tests.webhook import Webhook
 
 HOSTS = tuple(RECORDS)
 DNS_SECONDS, LEAVE_SECONDS, FAILOVER_SECONDS = 30, 10, 60
+THROUGH_DNS = "reads through DNS"
 SOURCE = STATE / "journal"
+TIMERS = "{tick: {command: [python, --version], every_seconds: 20, timeout_seconds: 15}}"
 MIGRATION = """from django.db import migrations
 
 
 class Migration(migrations.Migration):
-    dependencies = [("journal", "{last}")]
+    dependencies = [("entries", "{last}")]
     operations = [migrations.RunSQL("CREATE TABLE edition_{edition} ()")]
 """
 # Clients, the operator and the DNS server still reach the host.
@@ -68,8 +68,7 @@ def down(*hosts: str, fault: str = "killed") -> Iterator[None]:
 
 
 @pytest.fixture(autouse=True)
-def healthy_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
-    use_editable_inventory(monkeypatch)
+def healthy_cluster() -> None:
     wait_until_healed()
 
 
@@ -90,6 +89,11 @@ def wait_for_writes(host: str) -> None:
     wait_until(lambda: site.request("POST", "/rows/0", address), RECOVERY_SECONDS, "a write", poll_seconds=1)
 
 
+def login_page_status(host: str) -> str:
+    options = "--insecure --silent --output /dev/null --write-out %{http_code} --connect-to ::127.0.0.1:"
+    return on(host, f"curl {options} https://journal.example/accounts/login/")
+
+
 def release_of(host: str) -> str:
     return shell(container(host), "basename $(readlink /srv/journal/current)").strip()
 
@@ -97,9 +101,14 @@ def release_of(host: str) -> str:
 def deploy_with_migration(*options: str) -> str:
     edition = int((SOURCE / "edition").read_text()) + 1
     (SOURCE / "edition").write_text(f"{edition}\n")
-    last = max(SOURCE.glob("journal/migrations/0*.py"))
+    last = max(SOURCE.glob("entries/migrations/0*.py"))
     last.with_stem(f"{edition + 1:04}_edition").write_text(MIGRATION.format(last=last.stem, edition=edition))
     return bulkhead("deploy", "--yes", *options)
+
+
+def edit_description(old: str, new: str) -> None:
+    description = STATE / "inventory/group_vars/all/application.yml"
+    description.write_text(description.read_text().replace(old, new))
 
 
 def log_times(host: str, pattern: str, since: float) -> list[float]:
@@ -114,22 +123,17 @@ def log_times(host: str, pattern: str, since: float) -> list[float]:
 def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str) -> None:
     survivor, old, webhook = min(set(HOSTS) - {host}), release_of(host), Webhook()
     role = "primary" if healthy_status()["database"]["leader"] == host else "standby"
+    clients, site = clients_at(sorted(set(HOSTS) - {host})), DnsSite(inventory.load())
+    clients[THROUGH_DNS] = lambda: site.attempt("GET", "/", "")[1]
     with load.counted(f"{host} ({role}) is {fault}, misses a deploy and returns"):
         with down(host, fault=fault):
             failed_at = time.time()
-            with sampled_clients(survivor) as samples:
+            load.note_crash()
+            with visitors(f"{host} ({role}) is {fault}", clients) as visits:
                 dns_seconds = wait_until(lambda: zone_lacks(host), RECOVERY_SECONDS, "it has left DNS")
                 alert = webhook.wait_for("host_unreachable", RECOVERY_SECONDS, host=host)
-            print(f"\n{host} ({role}) {fault}: out of DNS after {dns_seconds:.0f} s (TTL {TTL} s)")
+            print(f"  out of DNS after {dns_seconds:.0f} s (TTL {TTL} s)")
             print(f"  notification after {alert.time - failed_at:.0f} s")
-            last_failure = {}
-            for kind, requests in samples.items():
-                failures = [sent for sent, _, has_failed in requests if has_failed]
-                last_failure[kind] = max(failures, default=0)
-                wait = max(seconds for _, seconds, has_failed in requests if not has_failed)
-                print(
-                    f"  {kind}: {len(failures)} failed, until {last_failure[kind]:.0f} s; waited {wait:.0f} s"
-                )
             with load.counted(f"deploy --skip {host}") as counts:
                 assert f"Left out {host}" in deploy_with_migration("--skip", host)
             assert zone_lacks(host)
@@ -142,8 +146,6 @@ def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str)
     assert live != old
     if fault == "killed":
         assert log_times(host, f"^Starting journal-.*@{old}.service", returned_at) == []
-        switched = float(on(host, "stat --format=%Y /srv/journal/current")) - returned_at
-        assert min(log_times(host, "^Starting journal-timer-tick.service", returned_at)) > switched
     else:
         stops = log_times(host, f"^Stopping journal-.*@{old}.service", returned_at)
         print(f"  left service {max(stops):.0f} s after its return")
@@ -152,11 +154,32 @@ def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str)
     assert webhook.requests("/pagerduty")[0]["message"]["routing_key"] == "integration-key"
     assert not counts.failed
     assert dns_seconds < DNS_SECONDS
-    assert max(last_failure.values()) < FAILOVER_SECONDS
+    assert [visit for visit in visits.failed(after=FAILING_SECONDS) if visit.kind != THROUGH_DNS] == []
+    assert visits.failed(after=FAILOVER_SECONDS) == []
+
+
+def test_changed_settings_keep_the_host_out_until_a_converge() -> None:
+    setting = f"ADDED_{time.time():.0f}"
+    with down("host3"):
+        wait_for_writes("host1")
+        edit_description("{DJANGO_", f"{{{setting}: red, DJANGO_")
+        output = bulkhead("deploy", "--yes", "--bake", "0", "--max-failed", "1", exit_code=4)
+        assert "Left out the builder host3" in output
+        bulkhead("deploy", "--yes", "--resume", "--skip", "host3")
+    wait_until(
+        lambda: findings() == {("deploy_missed", "host3")}, RECOVERY_SECONDS, "one finding", poll_seconds=5
+    )
+    assert setting in bulkhead("status", exit_code=5)
+    assert on("host3", "systemctl list-units --no-legend --state=running 'journal-*@*.service'") == ""
+    edit_description("  queues:", f"  timers: {TIMERS}\n  queues:")  # for the next test
+    bulkhead("converge")
+    assert release_of("host3") == release_of("host1")
+    assert on("host3", f"/usr/local/lib/bulkhead/release run printenv {setting}") == "red"
+    wait_until_healed()
 
 
 def test_missed_rollback_and_a_cold_start() -> None:
-    cluster, rolled_back = inventory.load(), release_of("host1")
+    rolled_back = release_of("host1")
     with down("host1"):
         wait_for_writes("host2")
         assert "Left out host1" in bulkhead("app.run", "python", "--version")
@@ -170,7 +193,9 @@ def test_missed_rollback_and_a_cold_start() -> None:
         alone_since = time.time()
         time.sleep(DNS_SECONDS)  # nothing may happen
         assert log_times("host3", "^Stopping journal-", alone_since) == []
-        assert outside.ask(cluster, cluster.own_addresses[2]).good
+        wait_until(
+            lambda: login_page_status("host3") == "200", RECOVERY_SECONDS, "a page without the database"
+        )
         assert zone_lacks("host1")
 
         run("podman", "kill", container("host3"))
@@ -181,26 +206,10 @@ def test_missed_rollback_and_a_cold_start() -> None:
     wait_until_healed()
     assert release_of("host1") == release_of("host2") != rolled_back
     assert log_times("host1", f"^Starting journal-.*@{rolled_back}.service", started) == []
-
-
-def test_changed_settings_keep_the_host_out_until_a_converge() -> None:
-    setting = f"ADDED_{time.time():.0f}"
-    with down("host3"):
-        wait_for_writes("host1")
-        description = INVENTORY / "group_vars/all/application.yml"
-        description.write_text(description.read_text().replace("DJANGO_", f"{setting}: red, DJANGO_"))
-        output = bulkhead("deploy", "--yes", "--bake", "0", "--max-failed", "1", exit_code=4)
-        assert "Left out the builder host3" in output
-        bulkhead("deploy", "--yes", "--resume", "--skip", "host3")
-    wait_until(
-        lambda: findings() == {("deploy_missed", "host3")}, RECOVERY_SECONDS, "one finding", poll_seconds=5
-    )
-    assert setting in bulkhead("status", exit_code=5)
-    assert on("host3", "systemctl list-units --no-legend --state=running 'journal-*@*.service'") == ""
-    bulkhead("converge")
-    assert release_of("host3") == release_of("host1")
-    assert on("host3", f"/usr/local/lib/bulkhead/release run printenv {setting}") == "red"
-    wait_until_healed()
+    switched = float(on("host1", "stat --format=%Y /srv/journal/current")) - started
+    tick = "^Starting journal-timer-tick.service"
+    wait_until(lambda: log_times("host1", tick, started), 60, "the timer has started", poll_seconds=2)
+    assert min(log_times("host1", tick, started)) > switched
 
 
 def test_backup_and_restore_without_a_repository_host() -> None:
@@ -212,7 +221,7 @@ def test_backup_and_restore_without_a_repository_host() -> None:
     wait_until(lambda: time.time() > target + 1, 10, "the target time has passed")
     assert site.request("POST", f"/rows/{undone}", address)
     has_undone = (
-        f"runuser -u postgres -- psql -Atc 'SELECT count(*) FROM journal_row WHERE number = {undone}' journal"
+        f"runuser -u postgres -- psql -Atc 'SELECT count(*) FROM entries_row WHERE number = {undone}' journal"
     )
     wait_until(lambda: on("host1", has_undone) == "1", 30, "host1 has the row")
     with down("host1"):

@@ -16,6 +16,8 @@ all:
       hosts: {host1: {}, host2: {}, host3: {}}
     caches:
       hosts: {host1: {}, host2: {}, host3: {}}
+    object_stores:
+      hosts: {host1: {}, host2: {}, host3: {}}
     builders:
       hosts: {host1: {}}
   vars:

@@ -20,7 +20,6 @@ def test_check_deploys_nothing_and_a_broken_page_is_rolled_back():
     urls.write_text(source + BROKEN_LOGIN)
     try:
         report = json.loads(subprocess.check_output(["bulkhead", "app.check", "--json"]))
-        # The cluster has Valkey, but the application keeps Django's default cache.
         assert {problem["check"] for problem in report["problems"]} - {"empty"} == {"django", "local_cache"}
         assert on("host1", current) == before
         assert "worked before" in bulkhead(

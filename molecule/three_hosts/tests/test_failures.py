@@ -11,13 +11,11 @@ from bulkhead.operations.skeleton.machine import STARTED
 from tests.health_checked_site import health
 from tests.lab_operator import STATE, bulkhead, container, findings, healthy_status, on, run, status
 from tests.load import Load
+from tests.ordinary.visitors import FAILING_SECONDS, clients_at, visitors
 from tests.scenario import only_long
 from tests.sequence.site import PATIENT_SECONDS, Site
 
 HOSTS = ("host1", "host2", "host3")
-FAILOVER_SECONDS = 60  # docs/load-balancers.md
-DETECTION_SECONDS = 12  # docs/databases.md, with a margin for slow machines
-HOLD_SECONDS = 40
 
 
 def health_of(host: str) -> int | None:
@@ -61,22 +59,21 @@ def test_several_operators_who_poll_the_status_disturb_nothing(load: Load) -> No
 def test_primary_host_dies_and_returns(site: Site, load: Load) -> None:
     site.response_seconds = PATIENT_SECONDS
     primary = healthy_status()["database"]["leader"]
+    clients = clients_at([host for host in HOSTS if host != primary])
     try:
         with load.counted(f"crash of {primary}, the primary") as counts:
             run("podman", "kill", container(primary))
+            load.note_crash()
             killed = time.time()
+            with visitors("at the live hosts", clients) as visits:
+                pass
         codes = ("host_unreachable", "host_endpoint_failing", "dead_host_in_dns")
         assert {(code, primary) for code in codes} <= findings()
     finally:
         run("podman", "start", container(primary))
     assert healthy_status()["database"]["leader"] != primary
-    times = [request.sent for request in counts.failed] or [0]
-    assert max(times) - min(times) < FAILOVER_SECONDS
-    assert not [
-        str(request)
-        for request in counts.failed
-        if request.kind != "jobs" and DETECTION_SECONDS < request.sent - killed < HOLD_SECONDS
-    ]
+    assert visits.failed(after=FAILING_SECONDS) == []
+    assert [str(request) for request in counts.failed if request.sent > killed + FAILING_SECONDS] == []
 
 
 @only_long

@@ -3,6 +3,7 @@ environment_name: dead_host
 node_memory_megabytes: 3800  # what the kernel leaves of 4 GB
 public_names: [journal.example]
 firewall_enabled: true
+volumes: []
 release_store: .molecule/dead_host/releases
 # All requests come from the network's gateway.
 haproxy_rate_limit_exempt: [198.18.58.1]

@@ -1,0 +1,48 @@
+"""Generates the project in a scenario's state directory, with the description and overlay of `bulkhead new`.
+
+With --cache, Django's cache is Redis.
+"""
+
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from bulkhead.config.places import project
+from bulkhead.projects.inspection import run as inspection
+from tests.lab_operator import STATE
+from tests.sources import write
+
+FILES, SOURCE = Path(__file__).with_name("files"), STATE / "journal"
+SETTINGS = """
+INSTALLED_APPS += ["entries"]
+LOGIN_REDIRECT_URL = "/"
+MEDIA_ROOT = BASE_DIR / "media"
+MEDIA_URL = "/media/"
+"""
+CACHE = """
+CACHES = {
+    "default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": "redis://localhost"}
+}
+"""
+
+
+def append(name: str, text: str) -> None:
+    with (SOURCE / name).open("a") as file:
+        file.write(text)
+
+
+shutil.rmtree(SOURCE, ignore_errors=True)
+django = ["uv", "tool", "run", "--quiet", "--constraints", FILES / "requirements.txt", "--from", "django"]
+subprocess.run([*django, "django-admin", "startproject", SOURCE.name], cwd=STATE, check=True)
+shutil.copytree(FILES, SOURCE, dirs_exist_ok=True)
+append("journal/settings.py", SETTINGS)
+if "--cache" in sys.argv:
+    append("journal/settings.py", CACHE)
+    append("requirements.txt", "redis~=6.4.0\n")
+
+files = inspection.files_for(project(), str(SOURCE))
+# The checkout is the project of all scenarios, so the overlay cannot be at its root.
+overlay = STATE.relative_to(project()) / "overlay"
+description = files.pop(inspection.FILE).replace("overlay: overlay", f"overlay: {overlay}")
+write(STATE, {**files, "inventory/group_vars/all/application.yml": description})

@@ -1,0 +1,3 @@
+from journal.celery import app
+
+__all__ = ["app"]
