@@ -20,15 +20,17 @@ COMMAND = [
     "--disable-gpu",
     "--disable-background-networking",
     "--no-proxy-server",
-    # A request to another host is recorded, but never sent.
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    "--ignore-certificate-errors",  # it does not know the lab's CAs
 ]
 
 
 class Browser:
     """One tab. `errors` collects exceptions and console errors, and `requests` the URLs that it asks for."""
 
-    def __init__(self, profile: Path) -> None:
+    def __init__(self, profile: Path, addresses: dict[str, str] | None = None) -> None:
+        """`addresses`: of lab hosts, by name. A request to another host is recorded, but never sent."""
+        known = "".join(f"MAP {name} {address}, " for name, address in (addresses or {}).items())
+        resolver = f"--host-resolver-rules={known}MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"
         subprocess.run([FILES / "scripts/host-packages", "browser"], check=True)
         self.errors: list[str] = []
         self.requests: list[str] = []
@@ -37,7 +39,7 @@ class Browser:
         with theirs, (profile / "chromium.log").open("w") as log:
             # Chromium reads commands from descriptor 3, and writes to 4.
             self._process = subprocess.Popen(
-                ["sh", "-c", 'exec "$@" 3<&0 4>&0', "sh", *COMMAND, f"--user-data-dir={profile}"],
+                ["sh", "-c", 'exec "$@" 3<&0 4>&0', "sh", *COMMAND, resolver, f"--user-data-dir={profile}"],
                 stdin=theirs.fileno(),
                 stderr=log,
                 start_new_session=True,
@@ -111,6 +113,11 @@ class Browser:
         wait_until(
             lambda: any(text in shown for shown in self.texts(selector)), seconds, f"{selector} {text}"
         )
+
+    def choose_file(self, selector: str, file: Path) -> None:
+        self.wait_for(selector)
+        field = self.call("Runtime.evaluate", expression=f"document.querySelector({json.dumps(selector)})")
+        self.call("DOM.setFileInputFiles", objectId=field["result"]["objectId"], files=[str(file)])
 
     def drag(self, selector: str, start: float, end: float) -> None:
         """Drags the mouse between two fractions of an element's width."""

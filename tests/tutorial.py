@@ -10,12 +10,12 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import yaml
 
-from tests.lab_operator import STATE
+from tests.lab_operator import STATE, container
 from tests.pebble import Pebble
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -90,3 +90,13 @@ class Reader:
             if arguments[1] == "new":
                 variables = self.directory / arguments[2] / "inventories/production/group_vars/all"
                 (variables / "pebble.yml").write_text(yaml.safe_dump(self.variables))
+
+
+def reader_for(home: Path, servers: Mapping[str, str]) -> Reader:
+    """Limits the containers to 4 GB, and points the domain at their addresses."""
+    pebble, addresses = Pebble(container("ca")), list(servers.values())
+    pebble.start()
+    pebble.point(DOMAIN, addresses, list(servers))
+    for server in servers:
+        subprocess.run(["podman", "update", "--memory=4g", server], check=True, capture_output=True)
+    return Reader(home, pebble, addresses, command_seconds=1800)
