@@ -252,4 +252,7 @@ def parse_node(name: str, raw: Mapping[str, Any], suffix: str = "") -> HostFacts
 
 
 def _request_into(responses: dict[str, Answer], inventory: Inventory, address: VirtualAddress) -> None:
-    responses[address.name] = outside.ask(inventory, address)
+    # Stored first, because a slow page is not a failure.
+    responses[address.name] = check = outside.ask(inventory, address)
+    if check.good:
+        responses[address.name] = outside.failing_page(inventory, address, check) or check

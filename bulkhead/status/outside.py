@@ -9,12 +9,15 @@ import ssl
 import time
 from dataclasses import dataclass
 from pathlib import Path
+from string import punctuation
+from urllib.parse import quote, urldefrag, urljoin
 
 from bulkhead.config.inventory import Inventory, VirtualAddress
 from bulkhead.errors import SettingsError
 from bulkhead.node.application import health
 
 ANSWER_TIMEOUT_SECONDS = 3.0
+_REDIRECTS = 3
 
 
 @dataclass(frozen=True)
@@ -25,6 +28,8 @@ class Answer:
     milliseconds: int
     problem: str = ""
     stated: bool = True  # the application has a path for health checks
+    path: str = ""
+    location: str | None = None  # of a redirect
 
     @property
     def good(self) -> bool:
@@ -33,23 +38,47 @@ class Answer:
 
 def ask(inventory: Inventory, address: VirtualAddress) -> Answer:
     """Requests the readiness path through a virtual IP, or `/` if the application has none."""
+    return _get(inventory, address, ready_path(inventory), stated=has_ready_path(inventory))
+
+
+def failing_page(inventory: Inventory, address: VirtualAddress, check: Answer) -> Answer | None:
+    """The server error of a page that visitors load, although the health check has passed."""
+    path = _first_page(inventory)
+    page = check if path == check.path else _get(inventory, address, path, stated=False)
+    site = f"https://{health.host_header(public_name(inventory, address.address))}"
+    for _ in range(_REDIRECTS):
+        if not page.location or not (url := urljoin(site + page.path, page.location)).startswith(f"{site}/"):
+            break
+        page = _get(inventory, address, urldefrag(url).url.removeprefix(site), stated=False)
+    return page if (page.code or 0) >= 500 else None
+
+
+def _first_page(inventory: Inventory) -> str:
+    for pool in (inventory.application.get("pools") or {}).values():
+        if pool.get("smoke_paths") and not any(route.get("host") for route in pool.get("routes") or ()):
+            return str(pool["smoke_paths"][0])
+    return health.ANY_PAGE
+
+
+def _get(inventory: Inventory, address: VirtualAddress, path: str, *, stated: bool) -> Answer:
     name = public_name(inventory, address.address)
-    path, stated = ready_path(inventory), has_ready_path(inventory)
     host = health.host_header(name)
     started = time.monotonic()
     try:
         connection = _connected(inventory, address.address, name)
         # With `Prefer`, the load balancer does not hold the request during a database failover.
         headers = {"Host": host, "User-Agent": "bulkhead-status", "Prefer": "wait=0"}
-        connection.request("GET", path, headers=headers | operator_headers(inventory))
+        connection.request(
+            "GET", quote(path, safe=punctuation), headers=headers | operator_headers(inventory)
+        )
         response = connection.getresponse()
         code: int | None = response.status
         location = response.headers.get("Location")
         problem = health.problem(response.status, path, host, stated=stated, location=location)
         connection.close()
     except (OSError, http.client.HTTPException) as error:
-        code, problem = None, _describe_error(error)
-    return Answer(code, round((time.monotonic() - started) * 1000), problem, stated)
+        code, problem, location = None, _describe_error(error), None
+    return Answer(code, round((time.monotonic() - started) * 1000), problem, stated, path, location)
 
 
 def operator_headers(inventory: Inventory) -> dict[str, str]:

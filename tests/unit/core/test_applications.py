@@ -163,7 +163,7 @@ def test_status_waits_only_once_for_a_dead_host(monkeypatch):
         return {host.name: nodes[host.name] for host in hosts}
 
     monkeypatch.setattr("bulkhead.status.facts.probe_hosts", probe_hosts)
-    monkeypatch.setattr("bulkhead.status.outside.ask", Mock())
+    monkeypatch.setattr("bulkhead.status.facts.outside", Mock())
     assert gather(cluster(), Mock()).additional["blog"].nodes["db3"].unreachable
     assert probed == [("shop", True), ("blog", False)]
 

@@ -83,6 +83,9 @@ def _report_failing(
     hint = f"curl -vk https://{target}{path}"
     if judge.inventory.suffix:
         hint = f"curl -vk --connect-to ::{target}: https://{public_name(judge.inventory, target)}{path}"
+    if response.path not in ("", path or "/"):
+        message = f"{_label(address)} passes its health check, but {problem}"
+        hint = "bulkhead logs --errors"
     judge.report(
         Code.host_endpoint_failing if others_serve else Code.endpoint_failing, address.name, message, hint
     )
