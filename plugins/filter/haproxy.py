@@ -63,6 +63,7 @@ def haproxy_all_sites(
     """The sites, each with its `pools`, its condition `only`, and the `key` that ends its variables."""
     return [
         {
+            "uses_cache": False,
             **site,
             "pools": [pool for pool in pools if pool["name"].rpartition(".")[0] == site["suffix"][1:]],
             "only": f" site{site['suffix']}" if additional else "",

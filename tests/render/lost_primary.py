@@ -1,17 +1,20 @@
 """Runs a rendered load balancer with stand-ins for the application and Patroni, and loses the primary.
 
-    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress | --sites | --pooled]
+    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress | --sites | --pooled | --stall]
 
 Prints the responses' statuses as JSON. A request that reaches the application without a primary gets 500.
 With --progress, keeps the primary and prints the table `progress` at each stage of a slow request.
 With --sites, keeps it too, and fills the share of a second site that has a login.
 With --pooled, prints whether a session with PgBouncer is closed when the primary is lost.
+With --stall, Patroni is silent for 6 s, and then until another member is the primary.
 """
 
+import contextlib
 import http.client
 import http.server
 import json
 import re
+import select
 import socket
 import ssl
 import subprocess
@@ -23,13 +26,28 @@ from pathlib import Path
 
 DIRECTORY = Path(sys.argv[1])
 APPLICATION_PORT, PATRONI_PORT = 8101, 8008
+SECOND_MEMBER = "127.0.0.2"
 has_primary = threading.Event()
+is_stalled, is_replaced = threading.Event(), threading.Event()
+checks: list[str] = []  # the header X-Bulkhead-Check of each
 released = threading.Event()  # requests for /stuck wait for it
 stages = threading.Barrier(2, timeout=60)  # the request for /slow pauses between two waits
 
 
 class StandIn(http.server.BaseHTTPRequestHandler):
+    def handle(self) -> None:
+        while is_stalled.is_set() and self.connection.getsockname() == ("127.0.0.1", PATRONI_PORT):
+            time.sleep(0.05)  # poll interval
+        with contextlib.suppress(OSError):  # a check that has timed out
+            super().handle()
+
     def respond(self) -> None:
+        if self.path == "/readyz":
+            checks.append(self.headers["X-Bulkhead-Check"])
+        if self.connection.getsockname()[0] == SECOND_MEMBER:
+            self.send_response(200 if is_replaced.is_set() else 503)
+            self.end_headers()
+            return
         if self.path == "/slow":
             self.respond_slowly()
             return
@@ -51,10 +69,10 @@ class StandIn(http.server.BaseHTTPRequestHandler):
     do_GET = do_POST = do_OPTIONS = respond
 
 
-def serve(port: int) -> None:
+def serve(port: int, address: str = "127.0.0.1") -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(DIRECTORY / "pki/node.crt", DIRECTORY / "pki/node.key")
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", port), StandIn)
+    server = http.server.ThreadingHTTPServer((address, port), StandIn)
     server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
     threading.Thread(target=server.serve_forever, daemon=True).start()
 
@@ -136,8 +154,36 @@ def observe_pooled_session() -> dict[str, object]:
             return {"closed": client.recv(1) == b""}
 
 
+def is_readable(connection: socket.socket, seconds: float) -> bool:
+    return bool(select.select([connection], [], [], seconds)[0])
+
+
+def observe_stall(clients: ThreadPoolExecutor) -> dict[str, object]:
+    wait_for("show stat", "(?m)^postgres_primary,second,.*,DOWN,")
+    postgres = socket.create_server(("127.0.0.1", int(sys.argv[-1])))
+    sessions = [socket.create_connection(("127.0.0.1", 5432)), postgres.accept()[0]]
+    wait_for("show stat", "(?m)^postgres_primary,node,.*,UP,")
+    wait_for("show stalled")
+    checks.clear()
+    is_stalled.set()
+    end = time.monotonic() + 6
+    wait_for("show stalled", "postgres_primary/node")
+    held = clients.submit(request, "POST")
+    sessions.append(socket.create_connection(("127.0.0.1", 5432)))
+    results: dict[str, object] = {"connects early": is_readable(postgres, max(0, end - time.monotonic()))}
+    is_stalled.clear()
+    results |= {"held": held.result(), "connects later": is_readable(postgres, 30)}
+    results |= {"closed": is_readable(sessions[0], 0), "check": checks[-1]}
+    is_stalled.set()
+    wait_for("show stalled", "postgres_primary/node")
+    is_replaced.set()
+    return results | {"closed when replaced": is_readable(sessions[0], 10)}
+
+
 def observe(clients: ThreadPoolExecutor) -> dict[str, object]:
     set_primary("UP")
+    if "--stall" in sys.argv:
+        return observe_stall(clients)
     if "--sites" in sys.argv:
         return observe_sites()
     if "--pooled" in sys.argv:
@@ -169,6 +215,7 @@ for directory in ("/run/haproxy", "/var/lib/haproxy"):
     Path(directory).mkdir(exist_ok=True)
 serve(APPLICATION_PORT)
 serve(PATRONI_PORT)
+serve(PATRONI_PORT, SECOND_MEMBER)
 command = ["haproxy", "-db", "-f", str(DIRECTORY / "haproxy.cfg"), "-f", str(DIRECTORY / "users.cfg")]
 with subprocess.Popen(command, stdout=sys.stderr) as haproxy, ThreadPoolExecutor() as pool:
     try:

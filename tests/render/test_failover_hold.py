@@ -43,6 +43,12 @@ def lose_primary(checker, checked_directory: Path):
         if "--sites" in options:
             variables["haproxy_pools"].append({**variables["haproxy_pools"][0], "name": "blog.web"})
         write(checked_directory, case, variables)
+        if "--stall" in options:
+            second = "    server second 127.0.0.2:1 verifyhost node\n"
+            file = checked_directory / case / "haproxy.cfg"
+            file.write_text(
+                file.read_text().replace("frontend postgres_rep", f"{second}frontend postgres_rep")
+            )
         (checked_directory / case / "maps/maintenance-blog.map").touch()
         shutil.copy(Path(__file__).with_name("lost_primary.py"), checked_directory / case)
         result = checker("python3", f"/x/{case}/lost_primary.py", f"/x/{case}", *options)
@@ -66,6 +72,17 @@ def test_requests_pass_after_the_time_limit(lose_primary) -> None:
 
 def test_pooled_sessions_are_closed_with_the_primary(lose_primary) -> None:
     assert lose_primary("--pooled", "7432", haproxy_pgbouncer_port=7432) == {"closed": True}
+
+
+def test_stalled_primary_keeps_its_sessions_until_it_is_replaced(lose_primary) -> None:
+    assert lose_primary("--stall", "7432", haproxy_postgres_port=7432, haproxy_failover_holds_reads=True) == {
+        "connects early": False,
+        "held": 200,
+        "connects later": True,
+        "closed": False,
+        "check": "1;failover=1",
+        "closed when replaced": True,
+    }
 
 
 def test_switchover_waits_for_running_requests_but_not_for_streams_or_held_ones(lose_primary) -> None:

@@ -178,8 +178,9 @@ def write(directory: Path, case: str, given: dict[str, Any]) -> None:
     root = directory / case
     for name in ("pki", "maps", "certificates"):
         (root / name).mkdir(parents=True)
-    (root / "hold.lua").write_text((haproxy_render.ROOT / "roles/haproxy/files/hold.lua").read_text())
-    for name in ("client", "drain", "maintenance", "path", "repository"):
+    for script in haproxy_render.ROOT.glob("roles/haproxy/files/*.lua"):
+        (root / script.name).write_text(script.read_text())
+    for name in ("client", "drain", "failover", "maintenance", "path", "repository"):
         (root / f"maps/{name}.map").touch()
     (root / "maintenance.html").write_text("x" * MAX_PAGE_BYTES)
     certificate, key = pair()

@@ -1,9 +1,8 @@
 """Closes sessions that old HAProxy workers keep with a database member that is down.
 
-After a reload the old worker keeps its sessions but checks no servers, so its `on-marked-down
-shutdown-sessions` never happens: clients would stay on a demoted primary until hard-stop-after. While an old
-worker exists, this program closes its sessions with members that the new worker finds down. A reload starts
-it.
+After a reload the old worker keeps its sessions but checks no servers: clients would stay on a demoted
+primary until hard-stop-after. While an old worker exists, this program closes its sessions with members that
+the new worker finds down, unless they may only have stalled. A reload starts it.
 """
 
 from __future__ import annotations
@@ -55,10 +54,15 @@ def end_sessions(worker: str, servers: Collection[str]) -> None:
         ask(MASTER_SOCKET, f"@!{worker} shutdown session {session}")
 
 
+def _lost(pools: Collection[str]) -> set[str]:
+    servers = down(parse(ask(ADMIN_SOCKET, "show servers state")), pools)
+    return set(servers) - set(ask(ADMIN_SOCKET, "show stalled").split())  # roles/haproxy/files/failover.lua
+
+
 def end_lost_sessions(pools: Collection[str]) -> bool:
     """Close sessions with members that are down; return whether there is still an old worker."""
     workers = old_workers(ask(MASTER_SOCKET, "show proc"))
-    if workers and (servers := down(parse(ask(ADMIN_SOCKET, "show servers state")), pools)):
+    if workers and (servers := _lost(pools)):
         for worker in workers:
             try:
                 end_sessions(worker, servers)

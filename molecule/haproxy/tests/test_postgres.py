@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 import socket
 
 import pytest
@@ -46,7 +47,7 @@ def test_no_client_stays_on_a_demoted_primary(lb1: Host, back1: Host, back2: Hos
     line = wait_until(
         "the log", lambda: [entry for entry in log(lb1, since) if entry.get("frontend") == "postgres_primary"]
     )[0]
-    assert (line["event"], line["server"], line["termination"][0]) == ("connection", "back1", "D")
+    assert (line["event"], line["server"], line["termination"][0]) == ("connection", "back1", "K")
 
 
 def test_session_from_before_a_reload_is_closed_too(lb1: Host, back1: Host, back2: Host) -> None:
@@ -82,6 +83,15 @@ def test_a_frozen_primary_loses_its_sessions(back1: Host) -> None:
         assert cut(connection)
     finally:
         back1.check_output("systemctl kill --signal=CONT sample")
+
+
+def test_sessions_of_old_and_new_workers_outlast_a_stall(lb1: Host, back1: Host) -> None:
+    old = connect(PRIMARY)[0]
+    lb1.check_output("systemctl reload haproxy")
+    new = connect(PRIMARY)[0]
+    back1.check_output("sh -c 'systemctl kill -s STOP sample; sleep 6; systemctl kill -s CONT sample'")
+    with old, new:
+        assert select.select([old, new], [], [], 8)[0] == []
 
 
 def test_a_busy_primary_keeps_its_sessions(back1: Host) -> None:

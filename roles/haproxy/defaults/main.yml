@@ -24,6 +24,7 @@ haproxy_failover_hold_seconds: 45
 haproxy_failover_hold_requests: 1000
 # An application may serve reads from the standbys or a cache.
 haproxy_failover_holds_reads: false
+haproxy_uses_cache: false
 haproxy_health_check_paths: []
 
 # The AMQP front end needs both addresses and brokers.

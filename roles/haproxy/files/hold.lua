@@ -1,4 +1,4 @@
--- Managed by Ansible. Actions that make clients wait for the database's next primary (docs/adr/0033).
+-- Managed by Ansible. Actions that make clients wait for the next primary of the database or cache (docs/adr/0033).
 local POLL_MILLISECONDS = 50
 -- The application may reach the database through another load balancer, whose check is up to a second behind.
 local SETTLE_SECONDS = 3
@@ -10,12 +10,19 @@ core.register_action("hold", { "http-req", "tcp-req" }, function(txn, variable)
     end
 end, 1)
 
--- `lua.await_primary BACKEND SECONDS` waits for a server, until the backend has been down for that long.
-core.register_action("await_primary", { "http-req" }, function(txn, name, seconds)
+-- Waits for a server, until the backend has been down for that many seconds. Meanwhile, it extends the variable's hold.
+local function await_server(txn, name, seconds, variable)
     local backend = core.backends[name]
+    if backend:get_srv_act() > 0 then
+        return
+    end
     local deadline = txn.f:date() + tonumber(seconds) - backend:get_stats().lastchg
     while backend:get_srv_act() == 0 and txn.f:date() < deadline do
-        txn:set_var("proc.primary_settled_at", math.min(txn.f:date() + SETTLE_SECONDS, deadline))
+        txn:set_var(variable or "proc.primary_settled_at", math.min(txn.f:date() + SETTLE_SECONDS, deadline))
         core.msleep(5 * POLL_MILLISECONDS)
     end
-end, 2)
+end
+
+-- `lua.await_primary BACKEND SECONDS` and `lua.await_cache BACKEND SECONDS VARIABLE`.
+core.register_action("await_primary", { "http-req", "tcp-req" }, await_server, 2)
+core.register_action("await_cache", { "http-req" }, await_server, 3)

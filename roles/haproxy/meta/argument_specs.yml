@@ -154,6 +154,10 @@ argument_specs:
         type: bool
         default: false
         description: Whether GET, HEAD and OPTIONS requests also wait for a primary.
+      haproxy_uses_cache:
+        type: bool
+        default: false
+        description: Whether pages need the cache. If reads wait for the database, requests then wait for it too.
       haproxy_health_check_paths:
         type: list
         elements: str

@@ -62,6 +62,7 @@
       # Those programs change these maps, so existing ones are never overwritten.
       - path:
           - "{{ haproxy_directory }}/maps/drain.map"
+          - "{{ haproxy_directory }}/maps/failover.map"
           - "{{ haproxy_directory }}/maps/maintenance.map"
           - "{{ haproxy_directory }}/maps/client.map"
           - "{{ haproxy_directory }}/maps/path.map"
@@ -76,6 +77,10 @@
         notify: Reload haproxy
       - path: "{{ haproxy_directory }}/hold.lua"
         source: hold.lua
+        mode: "0644"
+        notify: Reload haproxy
+      - path: "{{ haproxy_directory }}/failover.lua"
+        source: failover.lua
         mode: "0644"
         notify: Reload haproxy
       - "{{ haproxy_certificates | haproxy_certificate_files(haproxy_directory ~ '/certificates') }}"

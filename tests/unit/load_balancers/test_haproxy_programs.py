@@ -216,6 +216,7 @@ def test_old_workers_are_handled_after_a_timeout(tmp_path: Path, monkeypatch: py
     answers = {
         "show proc": [old.LateError(), PROCESSES, ""],
         "show servers state": [down],
+        "show stalled": [""],
         "@!1233 show sess": [old.LateError()],
         "@!1234 show sess": [SESSIONS],
         "@!1234 shutdown session 0x7f1": [""],

@@ -52,7 +52,8 @@ def clients_held(
         # The next health check would do the same, up to a second later.
         states = (f"{old} health down", f"{new} health up")
         routes = [f"set server {back_end}/{state}" for back_end in back_ends for state in states]
-        send(balancers, *routes, hold("connections", 0))
+        closes = [f"shutdown sessions server {back_end}/{old}" for back_end in back_ends]
+        send(balancers, *routes, *closes, hold("connections", 0))
 
     # Connects first, so that clients are not held during the timeout of a dead load balancer.
     reachable = send(inventory.hosts("load_balancers"), "show version")
