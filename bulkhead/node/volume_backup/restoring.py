@@ -10,10 +10,11 @@ import os
 import pwd
 import shutil
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from bulkhead.node.object_stores._names import path_of
 from bulkhead.node.volume_backup import history, references, state
 from bulkhead.node.volume_backup.back_up import has_files, is_available, is_empty, note_restore
 from bulkhead.node.volume_backup.references import References, UnsoundError
@@ -45,6 +46,10 @@ def target_of(volume: Volume, wanted: Order) -> Path:
     return Path(wanted.into) if wanted.into else volume.path / RESTORED / wanted.id
 
 
+def _stored_path(volume: Volume, wanted: Order) -> str:
+    return path_of(wanted.path) if volume.bucket else wanted.path
+
+
 def restore(settings: Settings, wanted: Order) -> None:
     """Can be repeated after an interruption: unchanged files are kept."""
     volume = settings.volume(wanted.volume)
@@ -60,7 +65,7 @@ def restore(settings: Settings, wanted: Order) -> None:
         if wanted.only_if_lost and not volume.bucket and _is_intact(volume, chosen[0]):
             state.note(STATE, intact=True)
             return
-        _restore(restic, chosen, volume, wanted, target)
+        _restore(restic, chosen, volume, replace(wanted, path=_stored_path(volume, wanted)), target)
     if wanted.in_place:
         with state.locked():  # a backup must not see half of the files
             state.note(STATE, phase="placing", merging=True)
@@ -162,7 +167,8 @@ def place(settings: Settings, wanted: Order) -> str:
     """Moves the restored files to their live path. Returns a message for the operator."""
     volume = settings.volume(wanted.volume)
     target = target_of(volume, wanted)
-    restored, live = target / wanted.path, volume.path / wanted.path
+    path = _stored_path(volume, wanted)
+    restored, live = target / path, volume.path / path
     if not restored.exists():
         raise FileNotFoundError(f"{restored} does not exist: it may have been moved already")
     volume.refresh()

@@ -46,7 +46,7 @@ class Volume:
     def upload(self, restored: Path, *, overwrite: bool = False) -> None:
         """Copies restored files to the bucket."""
         if self.bucket and (restored / MEDIA).is_dir():
-            self.bucket.add(restored / MEDIA, "--ignore-times" if overwrite else "--ignore-existing")
+            self.bucket.restore(restored / MEDIA, "--ignore-times" if overwrite else "--ignore-existing")
 
 
 @dataclass(frozen=True)
