@@ -64,6 +64,9 @@ def _check_store(judge: Judge, host: str, volume: volume_backups.Volume, store: 
     if store.lacks_files:
         message = f"{volume.id} has lost files, so {store.name} keeps its old backups: {store.suspect}"
         judge.report(Code.volume_files_lost, volume.id, message, volume_backups.lost_files_hint(volume.id))
+    elif store.error and not store.last and volume.running == store.name:
+        message = f"{store.name} has no backup of {volume.id}. One is running ({volume.percent}%)"
+        judge.report(Code.volume_backup_missing, volume.id, message, "bulkhead status")
     elif store.error:
         message = f"backups of {volume.id} to {store.name} are failing: {store.error}"
         judge.report(Code.volume_backup_failed, volume.id, message, judge.journal(host, SERVICE))

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import base64
 import os
+import ssl
 import sys
 import time
+from contextlib import closing
+from http.client import NOT_FOUND, HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 from bulkhead.node.postgres_backup.plan import DAY_SECONDS, last_due
 from bulkhead.node.volume_backup import history, references, state
@@ -16,6 +21,7 @@ from bulkhead.node.volume_backup.settings import Settings, Store, Volume
 NOT_OF_THE_VOLUME = (RESTORED, "lost+found")
 PRUNE_SECONDS = 7 * DAY_SECONDS
 PROGRESS_SECONDS = 20
+_CHECK_SECONDS = 3
 
 
 class VolumeError(Exception):
@@ -42,6 +48,47 @@ def due(settings: Settings) -> bool:
 def _is_due(known: dict[str, Any], cutoff: float) -> bool:
     """A failed backup stays due. `bulkhead status` reports the fault until one succeeds."""
     return bool(known.get("error")) or (known.get("last") or 0) < cutoff
+
+
+def replace_missing(settings: Settings) -> None:
+    """Reports each backup host that lacks a repository, as a rebuilt one does, and backs up to it."""
+    if not _missing(settings):
+        return  # without the lock, which would make a daily backup skip its turn
+    with state.locked():
+        missing = _missing(settings)
+        for volume, store in missing:
+            error = "the host has no repository yet, so a full backup was started"
+            _publish(volume, store, first=None, last=None, files=0, bytes=0, error=error)
+        for volume, store in missing:
+            back_up(settings, volume, [store])
+
+
+def _missing(settings: Settings) -> list[tuple[Volume, Store]]:
+    """Leaves a volume's first backup, and retries of failed ones, to due()."""
+    return [
+        (volume, store)
+        for volume in settings.volumes
+        if (known := state.read(volume.id).get("stores"))
+        for store in volume.stores
+        if (store.name not in known or known[store.name].get("last")) and _lacks_repository(settings, store)
+    ]
+
+
+def _lacks_repository(settings: Settings, store: Store) -> bool:
+    """Asks restic's server directly: restic would derive its key each time, and retry a dead host."""
+    if not store.location.startswith("rest:"):
+        return False
+    url = urlsplit(store.location.removeprefix("rest:"))
+    login = "{RESTIC_REST_USERNAME}:{RESTIC_REST_PASSWORD}".format_map(store.environment)
+    headers = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"}
+    try:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.load_verify_locations(settings.ca_file)
+        with closing(HTTPSConnection(url.netloc, timeout=_CHECK_SECONDS, context=context)) as server:
+            server.request("HEAD", f"{url.path}config", headers=headers)
+            return server.getresponse().status == NOT_FOUND
+    except (OSError, HTTPException):
+        return False  # `status` reports a host that is down
 
 
 def back_up(

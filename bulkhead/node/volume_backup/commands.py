@@ -3,6 +3,7 @@
 The service volume-backup@WORD calls it with one of these actions:
 
     due            backs up each volume whose daily backup is due; a timer starts it every few minutes
+    missing        backs up to each backup host that has no repository; a timer starts it every minute
     now, now-ID    backs up all volumes, or one
     accept-ID      backs up one volume, and marks the snapshot as good although most files are gone
     restore        runs the restore that `begin` requested
@@ -30,7 +31,7 @@ from bulkhead.node.volume_backup import back_up, drill, restoring, settings, sta
 from bulkhead.node.volume_backup.restic import ResticError
 
 UNIT = "volume-backup@restore.service"
-ACTIONS = ("due", "now", "restore", "drill", "look", "begin", "status", "place")
+ACTIONS = ("due", "missing", "now", "restore", "drill", "look", "begin", "status", "place")
 EXPECTED = (ResticError, back_up.VolumeError, OSError, subprocess.SubprocessError)
 
 
@@ -70,6 +71,8 @@ def _dispatch(command: str, order: str | None) -> int:
         print(restoring.place(config, restoring.order()))
     elif command == "restore":
         return restore(config)
+    elif command == "missing":
+        back_up.replace_missing(config)
     elif command == "drill":
         drill.drill(config)
     else:

@@ -4,7 +4,7 @@
     name: "{{ item }}.timer"
     state: restarted
     daemon_reload: true
-  loop: [volume-backup, volume-backup-drill]
+  loop: [volume-backup, volume-backup-drill, volume-backup-missing]
   when: not ansible_check_mode and __volume_backups_start | default({}) is not changed
 
 # It reads its certificate only when it starts.

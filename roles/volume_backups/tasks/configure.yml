@@ -25,4 +25,8 @@
         template: drill.timer.j2
         mode: "0644"
         notify: Restart the timers of the volumes' backups
+      - path: /etc/systemd/system/volume-backup-missing.timer
+        template: missing.timer.j2
+        mode: "0644"
+        notify: Restart the timers of the volumes' backups
   register: __volume_backups_files

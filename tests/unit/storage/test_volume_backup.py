@@ -350,3 +350,23 @@ def test_in_place_restore_keeps_live_files(tmp_path: Path) -> None:
     assert left == [str(tmp_path / "live/a/one")]
     assert (tmp_path / "live/a/one").read_text() == "live"
     assert (tmp_path / "live/a/two").read_text() == "r"
+
+
+def test_lost_repository_is_reported_and_tried_once(
+    settings: Settings, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reported = []
+
+    def fail(*_: object) -> None:
+        reported.append(state.read("volume1")["stores"]["backup1"])
+        raise ResticError("no space")
+
+    monkeypatch.setattr(back_up, "_send", fail)
+    state.write("volume1", stores={"backup1": {"last": time.time(), "bytes": 60, "error": ""}})
+    back_up.replace_missing(settings)
+    assert not reported
+    monkeypatch.setattr(back_up, "_lacks_repository", lambda *_: True)
+    back_up.replace_missing(settings)
+    back_up.replace_missing(settings)
+    assert [(store["last"], store["bytes"], bool(store["error"])) for store in reported] == [(None, 0, True)]
+    assert not back_up.due(settings)

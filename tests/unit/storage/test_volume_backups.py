@@ -112,6 +112,12 @@ def test_good_backups() -> None:
     [
         (None, "volume_backup_missing", "volume3", "converge"),
         (
+            {"volume3": {**volume(last=None, error="no repository"), "running": {"store": "builder1"}}},
+            "volume_backup_missing",
+            "builder1",
+            "status",
+        ),
+        (
             {"volume3": volume(error="it is not mounted")},
             "volume_backup_failed",
             "it is not mounted",
