@@ -11,6 +11,12 @@ garage_published: false
 # postgres_reserved_disk_megabytes, so that uploads cannot make the database drop its queued WAL.
 garage_reserved_disk_megabytes: 3072
 
+# Each block costs several synchronous commits, which delay other uploads. Each download holds up to four in memory.
+garage_block_megabytes: 4
+
+# When a host dies, requests stall for this long. A backlog of deletions on a slow disk can need more.
+garage_rpc_timeout_seconds: 5
+
 # Where the uploads were before. Switching without an import would hide them.
 garage_previous_directory: ""
 

@@ -39,6 +39,15 @@ argument_specs:
         type: int
         default: 3072
         description: Uploads are refused while two members are down or have less free space than this.
+      garage_block_megabytes:
+        type: int
+        default: 4
+        choices: [1, 2, 4, 8]
+        description: Block size of new files. Larger blocks need fewer disk syncs, and more memory for each download.
+      garage_rpc_timeout_seconds:
+        type: int
+        default: 5
+        description: How long a member waits for another. Raise it only while a background worker keeps timing out.
       garage_previous_directory:
         type: str
         default: ""
