@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+
+SERVE_ALONE = "sudo /usr/local/lib/bulkhead/garage-member serve-alone"
 
 
 @dataclass(frozen=True)
@@ -14,3 +16,5 @@ class GarageMember:
     is_syncing: bool
     missing_blocks: int
     free_bytes: int | None
+    is_alone: bool = False  # an operator has lowered its quorum to one
+    worker_errors: Mapping[str, str] = field(default_factory=dict)  # of those that keep failing, by name

@@ -339,6 +339,8 @@ CASES = {
         "ObjectStoreDisconnected", store("connected", 0, member="db2"), store("quorum", 0, "db2")
     ),
     "stopped member of the object store": quiet(store("connected", 0, member="db2"), store("quorum", 1)),
+    "lowered quorum": fires("ObjectStoreAlone", store("alone", 1)),
+    "failing worker of the object store": fires("ObjectStoreWorkerFailing", store("failing_workers", 1)),
     "lost blocks": fires("ObjectStoreBlocksMissing", store("missing_blocks", 3)),
     "object store misrouted": fires(
         "ObjectStoreMisrouted",

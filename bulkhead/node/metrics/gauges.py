@@ -67,6 +67,8 @@ GAUGES = {
     "object_store_quorum": "Whether this member of the object store can serve.",
     "object_store_connected": "Whether it is connected to another member.",
     "object_store_full": "Whether it refuses uploads for lack of disk space.",
+    "object_store_alone": "1 if an operator has let this member serve without a quorum.",
+    "object_store_failing_workers": "Garage's background workers that keep failing while all members are up.",
     "object_store_missing_blocks": "Blocks that it needs, and cannot get from any other member.",
     "cache_primary": "Whether this host's Valkey is a primary.",
     "cache_in_sync": "Whether it is a primary, or has the primary's data.",

@@ -93,6 +93,8 @@ def object_store(settings: Settings) -> Iterator[Sample]:
     yield gauge("object_store_quorum", state["has_quorum"])
     yield gauge("object_store_full", state["is_full"])
     yield gauge("object_store_missing_blocks", state["missing_blocks"])
+    yield gauge("object_store_failing_workers", len(state["worker_errors"]))
+    yield gauge("object_store_alone", state["is_alone"])
     for member, is_up in state["members"].items():
         yield gauge("object_store_connected", is_up, member=member)
 

@@ -15,6 +15,8 @@ from bulkhead.node.instance import SUFFIX
 
 SETTINGS = Path(f"/etc/garage/member{SUFFIX}.json")
 SECRET = Path("/etc/garage/secret")
+# Exists while an operator lets this member serve without the others.
+ALONE = Path("/etc/systemd/system/garage.service.d/alone.conf")
 SOCKET = "/run/garage/admin.sock"
 DATA = "/var/lib/garage"
 BUCKET = "uploads"
@@ -66,7 +68,8 @@ class Garage:
                 raise GarageError(f"{path}: {error}") from None
 
     def has_quorum(self) -> bool:
-        return self._request("/health", None, {})[0] == http.client.OK
+        """Garage's health check ignores a lowered quorum."""
+        return self._request("/health", None, {})[0] == http.client.OK or ALONE.exists()
 
     def is_fully_connected(self) -> bool:
         return b"fully operational" in self._request("/health", None, {})[1]

@@ -13,13 +13,16 @@ from functools import partial
 from pathlib import Path
 
 from bulkhead.node.errors import REFUSED, Refusal
+from bulkhead.node.files import replace
 from bulkhead.node.object_stores import setup, watch
 from bulkhead.node.object_stores.bucket import Bucket
-from bulkhead.node.object_stores.garage import Garage, GarageError
+from bulkhead.node.object_stores.garage import ALONE, Garage, GarageError
 from bulkhead.node.object_stores.probe import object_store
 
 IMPORTED = Path("/var/lib/bulkhead/uploads-imported")
 SETTLE_SECONDS = 3
+_CONFIG = Path("/etc/garage.toml")
+_ALONE_CONFIG = Path("/etc/garage/alone.toml")
 
 
 def main(arguments: list[str]) -> int:
@@ -38,6 +41,8 @@ def main(arguments: list[str]) -> int:
     add("restart", help="restart Garage, if the others can spare it").add_argument(
         "--at-once", action="store_true"
     )
+    add("serve-alone", help="serve this member's files after the others are lost; recent ones may be missing")
+    add("restore-quorum", help="undo `serve-alone`, if enough members are up")
     copy = add("import", help="copy the files that the bucket lacks")
     copy.add_argument("directory", type=Path)
     copy.add_argument("--live", action="store_true", help="it is in use: also copy changed files")
@@ -66,6 +71,8 @@ def run(garage: Garage, args: argparse.Namespace) -> None:
         "wait": lambda: setup.retry(partial(setup.verify, garage)),
         "revoke": lambda: setup.revoke(garage),
         "restart": lambda: restart_at_once(garage) if args.at_once else restart(garage),
+        "serve-alone": lambda: _serve_alone(garage),
+        "restore-quorum": lambda: _restore_quorum(garage),
         "import": lambda: import_files(garage, args.directory, is_live=args.live),
         "require-imported": lambda: require_imported(args.directory),
     }
@@ -76,6 +83,39 @@ def verify(garage: Garage) -> None:
     setup.verify(garage)
     if garage.is_changing_layout():
         raise GarageError("a change of members has not finished")
+    if ALONE.exists() and not _lacks_members(garage):
+        raise GarageError("it still serves alone")
+
+
+def _lacks_members(garage: Garage) -> bool:
+    return sum(not peer.is_up for peer in garage.peers()) > 1
+
+
+def _serve_alone(garage: Garage) -> None:
+    """Only operators run this: no program can tell lost hosts from a network partition."""
+    if not _lacks_members(garage):
+        raise Refusal(f"{garage.name} has not lost two members, so nothing was changed; run: bulkhead status")
+    replace(_ALONE_CONFIG, _CONFIG.read_text().replace('"consistent"', '"dangerous"'))
+    ALONE.parent.mkdir(exist_ok=True)
+    ALONE.parent.chmod(0o755)  # for garage-watch, whatever the operator's umask
+    replace(ALONE, f"[Service]\nEnvironment=GARAGE_CONFIG_FILE={_ALONE_CONFIG}\n")
+    _systemctl("daemon-reload")
+    _systemctl("restart", "garage")
+    setup.retry(garage.peers)
+    print(f"{garage.name} serves the uploads alone. Recent files may be missing, and new ones have one copy.")
+    print("Rebuild the other hosts, then run: bulkhead converge")
+
+
+def _restore_quorum(garage: Garage) -> None:
+    if not ALONE.exists() or _lacks_members(garage):
+        return
+    time.sleep(SETTLE_SECONDS)  # until the load balancers use the other members
+    ALONE.unlink()
+    _systemctl("daemon-reload")
+    _systemctl("restart", "garage", "garage-proxy")
+    _ALONE_CONFIG.unlink(missing_ok=True)
+    setup.retry(partial(setup.verify, garage))
+    print("restored the quorum")
 
 
 def restart_at_once(garage: Garage) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from bulkhead.node.object_stores.garage import Garage, is_full
+from bulkhead.node.object_stores.garage import ALONE, Garage, is_full
 from bulkhead.node.probing import LIMIT, Settings
 
 BACKLOG_BLOCKS = 50  # every upload queues a few
+_PERSISTENT_ERRORS = 10  # in a row, which takes over a minute
 
 
 def object_store(_settings: Settings) -> dict[str, Any]:
@@ -30,4 +31,16 @@ def object_store(_settings: Settings) -> dict[str, Any]:
         # A first attempt also fails for an upload that was interrupted.
         "missing_blocks": sum(error["refcount"] > 0 and error["errorCount"] > 2 for error in errors),
         "free_bytes": next((peer.free_bytes for peer in peers if peer.name == garage.name), None),
+        "is_alone": ALONE.exists(),
+        "worker_errors": _worker_errors(workers) if all(peer.is_up for peer in peers) else {},
     }
+
+
+def _worker_errors(workers: list[dict[str, Any]]) -> dict[str, str]:
+    """A missing member is no error of the worker, which retries up to a minute after its return."""
+    errors = {
+        worker["name"]: " ".join(worker["lastError"]["message"].split())
+        for worker in workers
+        if worker["consecutiveErrors"] >= _PERSISTENT_ERRORS
+    }
+    return {name: error[:200] for name, error in errors.items() if "Not connected" not in error}

@@ -18,6 +18,7 @@ KEY_NAME = "application"
 ACCESS = {"read": True, "write": True, "owner": False}
 CAPACITY = 10**12  # only a weight: all members get the same share
 WAIT_SECONDS = 120
+_COPY_SECONDS = 3600
 
 
 def retry(action: Callable[[], T], seconds: float = WAIT_SECONDS) -> T:
@@ -69,7 +70,22 @@ def apply(garage: Garage, identities: Sequence[Mapping[str, Any]], *, accept_los
         garage.call("ApplyClusterLayout", {"version": version + 1})
         print(f"members: {', '.join(layout)}")
     _skip_departed(garage)
+    if len({*current.values()} - {*layout.values()}) > 1:
+        _copy_metadata(garage)
     retry(partial(create_bucket, garage))
+
+
+def _copy_metadata(garage: Garage) -> None:
+    """Two empty members are a quorum. Until they have the metadata, they report that files do not exist."""
+
+    def require_copied() -> None:
+        time.sleep(2)  # a worker shows its queue only after its first step
+        workers = garage.on_node("ListWorkers", {})
+        if any(worker["name"].endswith(" sync") and worker["queueLength"] for worker in workers):
+            raise GarageError("the new members still lack metadata; check: sudo garage worker list")
+
+    garage.repair("tables")
+    retry(require_copied, _COPY_SECONDS)
 
 
 def _skip_departed(garage: Garage) -> None:

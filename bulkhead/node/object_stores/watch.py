@@ -12,7 +12,7 @@ from collections.abc import Callable
 from functools import partial
 from http.client import OK, HTTPException, HTTPSConnection
 
-from bulkhead.node.object_stores.garage import BUCKET, DATA, RPC_PORT, Garage, is_full
+from bulkhead.node.object_stores.garage import ALONE, BUCKET, DATA, RPC_PORT, Garage, is_full
 from bulkhead.node.probing import tls_context
 from bulkhead.node.processes import capture
 
@@ -93,6 +93,7 @@ class Watch:
         variables = {
             "free_bytes": free,
             "full": int(is_full([free, *others], garage.reserved_bytes)),
+            "alone": int(ALONE.exists()),
             "checked_until": int(time.time()) + VALID_SECONDS,
         }
         commands = ";".join(f"set var proc.{name} int({value})" for name, value in variables.items())

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from rich.console import RenderableType
 
-from bulkhead.cluster.garage import GarageMember
+from bulkhead.cluster.garage import SERVE_ALONE, GarageMember
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.config.uploads import GROUP
@@ -21,6 +21,7 @@ from bulkhead.status.units import byte_count
 from bulkhead.status.widgets import BAD, GOOD, columns, state_label
 
 FACT, SERVER, BACK_END = "object_store", "garage.service", "uploads"
+_RECOVERY = "docs/disaster-recovery.md"
 
 
 @dataclass(frozen=True)
@@ -40,7 +41,15 @@ def object_stores(judge: Judge) -> tuple[ObjectStore, ...]:
         and not judge.any_busy(GROUP, FACT)
     ):
         message = "uploads and downloads fail: the object store has no quorum"
-        judge.report(Code.uploads_unavailable, judge.environment, message, judge.journal(GROUP, SERVER))
+        hint = judge.journal(GROUP, SERVER)
+        survivors = [name for name, member in members.items() if member.members]
+        if len(survivors) == 1:
+            message += (
+                f". If the others are permanently lost, {survivors[0]} can serve alone, "
+                f"but recent files may be missing ({_RECOVERY})"
+            )
+            hint = judge.on(survivors[0], SERVE_ALONE)
+        judge.report(Code.uploads_unavailable, judge.environment, message, hint)
     if full := [name for name, member in members.items() if member.is_full]:
         message = "uploads are refused: too few hosts of the object store have free disk space"
         judge.report(
@@ -57,6 +66,12 @@ def _check_member(judge: Judge, node: HostFacts, running: list[str]) -> None:
         if node.services.get(SERVER, "active") == "active":
             message = f"{host}: Garage does not respond: {node.unknown.get(FACT, UNKNOWN)}"
             judge.silent(node, FACT, message, judge.journal(host, SERVER), Code.object_store_unresponsive)
+    elif member.is_alone:
+        message = (
+            f"{host} serves uploads alone: recent files may be missing, and new ones may have one copy "
+            f"({_RECOVERY}). When the other hosts are up:"
+        )
+        judge.report(Code.object_store_disconnected, host, message, judge.converge("site"))
     elif lost := [name for name in running if name != host and not member.members.get(name)]:
         message = f"Garage on {host} is not connected to {listed(lost)}. Check again; if this persists:"
         judge.report(Code.object_store_disconnected, host, message, judge.converge(GROUP))
@@ -67,6 +82,10 @@ def _check_member(judge: Judge, node: HostFacts, running: list[str]) -> None:
         judge.report(
             Code.object_store_blocks_missing, host, message, judge.on(host, "sudo garage block list-errors")
         )
+    elif member.worker_errors:
+        worker, error = min(member.worker_errors.items())
+        message = f"Garage's worker `{worker}` keeps failing on {host} (docs/uploads.md): {error}"
+        judge.report(Code.object_store_unresponsive, host, message, judge.on(host, "sudo garage worker list"))
     elif member.is_syncing:
         message = f"{host} is syncing uploads, so some may have only two copies"
         judge.report(Code.object_store_syncing, host, message, judge.on(host, "sudo garage stats"))

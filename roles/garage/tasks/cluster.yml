@@ -43,6 +43,14 @@
     state: started
   when: not __garage_bare
 
+- name: Restore the quorum of a member that has served alone
+  ansible.builtin.command:
+    argv: ["{{ __garage_member_program }}", restore-quorum]
+  when: not ansible_check_mode
+  register: __garage_quorum
+  changed_when: __garage_quorum.stdout | length > 0
+  tags: covered
+
 - name: Check that no uploads are left behind
   ansible.builtin.command:
     argv: ["{{ __garage_member_program }}", require-imported, "{{ garage_previous_directory }}"]

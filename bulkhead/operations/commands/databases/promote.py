@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from bulkhead.cluster import fencing, lock
 from bulkhead.cluster.connections import Connections, ssh_command
 from bulkhead.cluster.etcd import Etcd, Store
+from bulkhead.cluster.garage import SERVE_ALONE
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.fence import Fence, FencedHost
@@ -182,6 +183,20 @@ def operate(operation: Operation, connections: Connections, host: str) -> None:
         raise FailedError(error.message, hint="\n  ".join(filter(None, [error.hint, again]))) from None
     operation.say(f"{host} is the primary. It has no standby, so new commits are on one host only.")
     operation.say("Rebuild the other database hosts, then run: bulkhead converge")
+    for line in _uploads_advice(inventory, disks):
+        operation.say(line)
+
+
+def _uploads_advice(inventory: Inventory, reachable: Collection[str]) -> list[str]:
+    members = inventory.hosts("object_stores")
+    survivors = [member for member in members if member.name in reachable]
+    if not survivors or len(members) - len(survivors) <= 1:
+        return []
+    return [
+        "Uploads and downloads fail until then, because the object store has lost its quorum too.",
+        "This serves the surviving copies now. Recent files may be missing (docs/disaster-recovery.md):",
+        *(f"  {ssh_command(member)} {SERVE_ALONE}" for member in survivors),
+    ]
 
 
 def _other_members(store: Store, address: str) -> list[host_facts.EtcdMember]:

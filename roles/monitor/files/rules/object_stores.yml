@@ -11,7 +11,8 @@ groups:
           summary: Uploads and downloads fail
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
-            No load balancer finds a member of the object store with a quorum. It can spare only one member.
+            No load balancer finds a member of the object store with a quorum. It can spare only one member. If two are
+            permanently lost, `status` prints the command that lets the survivor serve alone.
           runbook_url: docs/alerts.md#uploadsunavailable
 
       - alert: UploadsFull
@@ -47,7 +48,8 @@ groups:
           summary: Garage on {{ $labels.host }} does not respond
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --unit garage
           description: >-
-            Garage does not respond on its local socket. The other members serve the uploads.
+            Garage does not respond on its local socket. The other members serve the uploads. If its log has
+            `MDB_` errors, the metadata is damaged: see docs/disaster-recovery.md.
           runbook_url: docs/alerts.md#objectstoreunresponsive
 
       - alert: ObjectStoreDisconnected
@@ -62,6 +64,29 @@ groups:
           description: >-
             Both run, but cannot connect on port 3901. A host that has missed a password rotation needs a converge.
           runbook_url: docs/alerts.md#objectstoredisconnected
+
+      - alert: ObjectStoreAlone
+        expr: bulkhead_object_store_alone == 1
+        for: 10m
+        labels: {severity: warning, code: object_store_disconnected, operations: suppress}
+        annotations:
+          summary: Garage on {{ $labels.host }} serves uploads without a quorum
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            After `garage-member serve-alone`, new uploads may have only one copy. Rebuild the other hosts, and converge.
+          runbook_url: docs/alerts.md#objectstorealone
+
+      - alert: ObjectStoreWorkerFailing
+        expr: bulkhead_object_store_failing_workers > 0
+        for: 5m
+        labels: {severity: warning, code: object_store_unresponsive, operations: suppress}
+        annotations:
+          summary: A background worker of Garage keeps failing on {{ $labels.host }}
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            A worker has failed ten times in a row, although all members are up. Its retries can stall uploads. If the
+            error is a timeout, raise `garage_rpc_timeout_seconds` until its queue is empty.
+          runbook_url: docs/alerts.md#objectstoreworkerfailing
 
       - alert: ObjectStoreBlocksMissing
         expr: bulkhead_object_store_missing_blocks > 0
