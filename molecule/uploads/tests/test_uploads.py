@@ -3,7 +3,9 @@
 import hashlib
 import json
 import os
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from urllib.parse import quote
 
 import pytest
 from uploader import (
@@ -11,6 +13,7 @@ from uploader import (
     Results,
     assert_nothing_lost,
     link,
+    remember,
     report,
     request,
     response,
@@ -19,6 +22,7 @@ from uploader import (
     uploading,
 )
 
+from bulkhead.cluster.garage import SERVE_ALONE
 from bulkhead.errors import FailedError
 from tests.lab_operator import (
     INVENTORY,
@@ -31,12 +35,14 @@ from tests.lab_operator import (
     healthy_status,
     on,
     run,
+    status,
     use_editable_inventory,
 )
 from tests.scenario import wait_until
 
 STALL_SECONDS = 10  # docs/uploads.md
 ODD_NAME = "année 2026/Müller & Söhne + 50% (日本).txt"
+LONG_NAME = "報" * 86 + ".pdf"  # 262 bytes
 MEMBER = "/usr/local/lib/bulkhead/garage-member"
 
 
@@ -56,6 +62,13 @@ def measure(title, **options):
 def wait_for_uploads(results, count):
     target = len(results.writes) + count
     wait_until(lambda: len(results.writes) >= target, 180, f"{count} more uploads succeed")
+
+
+def wait_until_synced(host):
+    def is_synced():
+        return not json.loads(on(host, f"{MEMBER} status"))["is_syncing"]
+
+    wait_until(is_synced, 300, f"{host} has synced", poll_seconds=3)
 
 
 def others(host):
@@ -170,13 +183,6 @@ def test_uploads_continue_without_one_host(fault, host):
     assert_nothing_lost(host)
 
 
-def test_idle_members_disconnect_from_a_host_that_has_shut_down():
-    sockets = f"ss -Htn state established state close-wait dst {ADDRESSES['host3']}:3901"
-    with killed("host3"):
-        wait_until(lambda: not on("host1", sockets) + on("host2", sockets), STALL_SECONDS, "they disconnect")
-    healthy_status()
-
-
 def test_all_hosts_stop_at_once():
     """The page cache survives this. test_power_cut.py cuts a disk's power."""
     with ExitStack() as outage, uploading("all hosts killed", pause=0.1, clients=2) as results:
@@ -186,14 +192,22 @@ def test_all_hosts_stop_at_once():
     assert_nothing_lost("host1")
 
 
-def test_deleted_file_is_restored():
+def test_deleted_files_are_restored():
+    # The storage would shorten this name, but older buckets have such keys.
+    code = (
+        "from django.core.files.storage import default_storage as storage\n"
+        f"storage.connection.meta.client.put_object(Bucket='uploads', Key={LONG_NAME!a}, Body=b'long')"
+    )
+    bulkhead("app.run", "python", "-c", code)
+    remember(LONG_NAME, b"long")  # so `recover` must restore it too
     bulkhead("volumes.backup", "--yes")
     bulkhead("volumes.drill", "--yes")
-    request("host1", "DELETE", link(ODD_NAME).partition("?")[0].replace("/_bulkhead/uploads/", "/files/"))
-    assert request("host1", "GET", link(ODD_NAME))[0] == 404
-    output = bulkhead("volumes.restore", "uploads", f"media/{ODD_NAME}", "--yes")
-    run("sh", "-c", next(line for line in output.splitlines() if line.endswith(" place")))
-    assert request("host1", "GET", link(ODD_NAME))[:2] == (200, b"odd")
+    for name, content in ((ODD_NAME, b"odd"), (LONG_NAME, b"long")):
+        request("host1", "DELETE", f"/files/{quote(name)}")
+        assert request("host1", "GET", link(name))[0] == 404
+        output = bulkhead("volumes.restore", "uploads", f"media/{name}", "--yes")
+        run("sh", "-c", next(line for line in output.splitlines() if line.endswith(" place")))
+        assert request("host1", "GET", link(name))[:2] == (200, content)
 
 
 @contextmanager
@@ -248,22 +262,24 @@ def test_patch_fails_no_upload():
     assert not results.errors
 
 
-def test_empty_host_gets_every_file():
-    destroy("host3")
-    create_machines()
-    with uploading("host.replace", others("host3")) as results:
-        bulkhead("host.replace", "host3", "--yes")
-    assert not results.errors
+def test_empty_host_gets_every_file_and_a_backup():
+    sockets = f"ss -Htn state established state close-wait dst {ADDRESSES['host2']}:3901"
+    run("podman", "kill", container("host2"))
     wait_until(
-        lambda: not json.loads(on("host3", f"{MEMBER} status"))["is_syncing"],
-        300,
-        "it has synced",
-        poll_seconds=3,
+        lambda: not on("host1", sockets) + on("host3", sockets), STALL_SECONDS, "idle members disconnect"
     )
+    destroy("host2")
+    create_machines()
+    with uploading("host.replace", others("host2")) as results:
+        bulkhead("host.replace", "host2", "--yes")
+    assert not results.errors
+    wait_until_synced("host2")
     blocks = "cd /var/lib/garage/data && find . -name '*.zst' | wc -l"
-    wait_until(lambda: int(on("host3", blocks)) >= len(results.writes) + 100, 60, "it has the older blocks")
+    wait_until(lambda: int(on("host2", blocks)) >= len(results.writes) + 100, 60, "it has the older blocks")
+    snapshots = "find /var/lib/pgbackrest/volumes -type f -path '*/uploads/snapshots/*'"
+    wait_until(lambda: on("host2", snapshots), 180, "it has a backup of the uploads", poll_seconds=3)
     healthy_status()
-    assert_nothing_lost("host3")
+    assert_nothing_lost("host2")
 
 
 def test_recover_from_the_backups_alone():
@@ -293,20 +309,76 @@ def test_published_files_can_be_cached():
     assert {request("host1", "GET", f"/media/{name}")[0] for name in ("", ".env", "%2Eenv", "load/")} == {404}
 
 
-def test_file_of_one_gigabyte():
+def test_concurrent_saves_of_one_name_keep_every_file():
+    hosts = [*ADDRESSES] * 2
+    contents = [os.urandom(10**6) for _ in hosts]
+    with ThreadPoolExecutor(len(hosts)) as pool:
+        replies = list(
+            pool.map(lambda host, body: request(host, "PUT", "/files/same.jpg", body), hosts, contents)
+        )
+    assert {reply[0] for reply in replies} == {200}
+    urls = [reply[1].decode() for reply in replies]
+    assert len(set(urls)) == len(hosts)
+    assert "/media/same.jpg" in urls
+    assert all(request("host1", "GET", url)[1] == body for url, body in zip(urls, contents, strict=True))
+
+
+def test_survivor_serves_alone_and_refills_a_damaged_and_an_empty_member():
+    """The procedures of docs/disaster-recovery.md."""
+
+    def names_the_command():
+        return any(SERVE_ALONE in finding["hint"] for finding in status()["findings"])
+
+    def serves():
+        return all(request(host, "GET", link(ODD_NAME))[0] == 200 for host in ADDRESSES)
+
+    def has_recovered():
+        return not any(code.startswith(("object_store", "uploads")) for code, _ in findings())
+
+    assert "nothing was changed" in on("host1", f"! {MEMBER} serve-alone")
+    stop = "set -e; systemctl stop garage-proxy garage; cd /var/lib/garage"
+    on("host2", f"{stop}; dd if=/dev/zero of=meta/db.lmdb/data.mdb bs=8k count=1 conv=notrunc")
+    on("host3", f"{stop}; rm -r meta data")
+    wait_until(names_the_command, 120, "status names the procedure", poll_seconds=2)
+    assert request("host1", "GET", link(ODD_NAME))[0] >= 500
+
+    assert "may be missing" in on("host1", f"{MEMBER} serve-alone")
+    wait_until(serves, 60, "the survivor serves", poll_seconds=1)
+    upload("host1", "saved alone.bin", os.urandom(10**5))
+    assert json.loads(on("host1", f"{MEMBER} status"))["is_alone"]
+
+    on("host2", "mv -T /var/lib/garage/meta /var/lib/garage/meta.damaged")
+    bulkhead("converge", "object_stores")
+    assert "alone" not in on("host1", "systemctl show --property=Environment garage")
+    wait_until(has_recovered, 120, "the object store is healthy", poll_seconds=2)
+    assert_nothing_lost("host3")
+    on("host2", "rm -r /var/lib/garage/meta.damaged")
+    wait_until_synced("host3")
+
+
+def test_file_of_one_gibibyte_fails_no_other_upload():
     digest = hashlib.sha256()
 
     def chunks():
-        for _ in range(1000):
-            digest.update(chunk := os.urandom(10**6))
+        for _ in range(1024):
+            digest.update(chunk := os.urandom(2**20))
             yield chunk
 
-    with response(
-        "host1", "PUT", "/files/large.bin", chunks(), {"Content-Length": 10**9}, seconds=900
-    ) as reply:
-        assert reply.status == 200
-    with response("host2", "GET", link("large.bin")) as reply:
-        assert hashlib.file_digest(reply, "sha256").digest() == digest.digest()
+    def process_ids():
+        return [on(host, "systemctl show --property=MainPID garage") for host in ADDRESSES]
+
+    before = process_ids()
+    with uploading("beside 1 GiB", pause=1) as results:
+        with response(
+            "host1", "PUT", "/files/large.bin", chunks(), {"Content-Length": 2**30}, seconds=900
+        ) as reply:
+            assert reply.status == 200
+        with response("host2", "GET", link("large.bin")) as reply:
+            assert hashlib.file_digest(reply, "sha256").digest() == digest.digest()
+        assert request("host1", "DELETE", "/files/large.bin")[0] == 200
+        wait_for_uploads(results, 10)  # Garage releases the blocks in the background
+    assert not results.errors
+    assert process_ids() == before
     peaks = "for pid in $(pgrep --group garage); do grep -E 'Name|HWM|Anon' /proc/$pid/status | xargs; done"
     for host in ADDRESSES:
         print(host, on(host, peaks), sep="\n")

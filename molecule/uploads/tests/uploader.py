@@ -43,9 +43,13 @@ def upload(host, name, content):
     status, url, _ = request(host, "PUT", f"/files/{quote(name)}", content)
     if status != 200:
         raise HTTPException(f"PUT: {status}")
+    remember(name, content)
+    return url.decode()
+
+
+def remember(name, content):
     with ACKNOWLEDGED.open("a") as log:
         log.write(json.dumps([name, hashlib.sha256(content).hexdigest()]) + "\n")
-    return url.decode()
 
 
 def link(name, host="host1"):
