@@ -89,6 +89,8 @@ class Code(Enum):
     cloud_targets_unknown = NOTICE, LB, "The health of the cloud's targets cannot be read"
     cloud_port_closed = NOTICE, LB, "`cloud.ports` lacks the port of a TCP pool"
 
+    memory_oom_kills = NOTICE, APP, "An application's process ran out of memory in the last 24 h"
+    memory_ceiling_pending = NOTICE, APP, "A service has its old memory limit until a new release or a reboot"
     pool_down = CRITICAL, APP, "A pool has no healthy server"
     pool_degraded = WARNING, APP, "A pool has fewer healthy servers than `min_healthy`"
     pool_errors = CRITICAL, APP, "More than 2 % of a pool's requests fail, and at least 10 in 5 min"

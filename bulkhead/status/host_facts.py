@@ -97,6 +97,20 @@ class Updates:
 
 
 @dataclass(frozen=True)
+class MemoryUse:
+    """Without the page cache. For a service, the sizes are those of one instance."""
+
+    host: str
+    name: str  # `shop-web` for a service, `shop` for an application, `*` for all applications
+    used_megabytes: int
+    peak_megabytes: int
+    limit_megabytes: int | None
+    kills: int
+    last_kill: int | None  # Unix time
+    outside_ceiling: bool
+
+
+@dataclass(frozen=True)
 class HostFacts:
     """A host's report about itself. None: not collected, or unknown, with the reason in `unknown`."""
 
@@ -144,6 +158,7 @@ class HostFacts:
     dns_failover: Mapping[str, Any] = field(default_factory=dict)  # see dns_records.reconcile()
     object_store: garage.GarageMember | None = None
     maintenance_mode: bool = False
+    memory: tuple[MemoryUse, ...] = ()
 
     @property
     def outdated(self) -> bool:

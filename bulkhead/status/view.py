@@ -21,7 +21,7 @@ from bulkhead.status import (
     upgrade,
     volume_backups,
 )
-from bulkhead.status.host_facts import Facts, Updates
+from bulkhead.status.host_facts import Facts, MemoryUse, Updates
 from bulkhead.status.judge import Finding, Judge
 from bulkhead.status.tiers import caches, object_stores
 from bulkhead.status.tiers.app_servers.traffic import PoolTraffic
@@ -105,6 +105,7 @@ class View:
     public_certificates: tuple[acme.PublicCertificate, ...] = ()
     object_stores: tuple[object_stores.ObjectStore, ...] = ()
     applications: Mapping[str, View] = field(default_factory=dict)  # by name, if the cluster has several
+    memory: tuple[MemoryUse, ...] = ()
 
     @property
     def exit_code(self) -> int:

@@ -8,11 +8,12 @@ from rich.console import RenderableType
 
 from bulkhead.cluster import disks
 from bulkhead.config import fence
-from bulkhead.status import drift, hosts, updates
+from bulkhead.node.application.memory_use import memory_use
+from bulkhead.status import drift, hosts, memory, updates
 from bulkhead.status.host_facts import Updates
 from bulkhead.status.hosts import Releases
 from bulkhead.status.judge import Judge
-from bulkhead.status.tier import Fields, Response, Section, TierStatus
+from bulkhead.status.tier import Fields, Request, Response, Section, TierStatus
 from bulkhead.status.tiers.load_balancers import addresses
 from bulkhead.status.widgets import BAD, QUIET, columns, host_list, styled
 
@@ -63,7 +64,16 @@ def _failed(view: View) -> RenderableType:
 
 
 def _sections(view: View) -> list[Section]:
-    return [("RELEASES", view.app_servers, _releases(view.releases)), ("FAILED UNITS", True, _failed(view))]
+    return [
+        ("MEMORY, MB", view.memory, memory.table(view.memory)),
+        ("RELEASES", view.app_servers, _releases(view.releases)),
+        ("FAILED UNITS", True, _failed(view)),
+    ]
+
+
+def _request(request: Request) -> None:
+    if request.is_in("app_servers") or request.is_in("workers"):
+        request.parts.append(memory_use)
 
 
 def _parse(response: Response) -> Fields:
@@ -79,6 +89,7 @@ def _parse(response: Response) -> Fields:
         "has_data": parsed("fence", lambda reported: bool(reported["has_data"])),
         "updates": parsed("updates", lambda report: Updates(**report)),
         "firewall": parsed("firewall", bool),
+        "memory": parsed("memory_use", lambda entries: memory.parse(response.host, entries)) or (),
         "version": response.parts.get("version"),
     }
 
@@ -88,7 +99,7 @@ def _check(judge: Judge) -> Fields:
     addresses.redundancy(judge)
     hosts.firewalls(judge)
     drift.drift(judge)
-    return fields
+    return {**fields, "memory": memory.check(judge)}
 
 
-STATUS = TierStatus(parse=_parse, check=_check, sections=_sections)
+STATUS = TierStatus(request=_request, parse=_parse, check=_check, sections=_sections)
