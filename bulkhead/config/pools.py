@@ -114,8 +114,8 @@ class HttpPool(_Pool):
     )
     memory_megabytes: Positive = Field(
         384,
-        description="Limit for one instance of the pool (systemd MemoryMax). Default: its share of the "
-        "smallest application server.",
+        description="Limit for one instance of the pool (systemd MemoryMax). Default: it can grow into the "
+        "host's [memory ceiling](shared-hosts.md#the-applications-ceiling).",
     )
 
     @model_validator(mode="after")

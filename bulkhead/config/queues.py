@@ -25,8 +25,8 @@ class Queue(Model):
     )
     memory_megabytes: Positive = Field(
         384,
-        description="Limit for the queue's processes on one worker host. Default: its share of the smallest "
-        "worker host.",
+        description="Limit for the queue's processes on one worker host. Default: they can grow into the "
+        "host's [memory ceiling](shared-hosts.md#the-applications-ceiling).",
     )
 
 

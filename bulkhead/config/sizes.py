@@ -1,5 +1,7 @@
 """Sizes of pools and queues that the description leaves out, from the memory of the hosts that run them.
 
+Such a `memory_megabytes` is a share, which decides the number of processes. ceiling.py has the limit.
+
 Roles, preflight and operations all get their numbers here. Pure functions on plain data, because
 loading the models would slow down `bulkhead status`.
 """

@@ -14,7 +14,7 @@ from ansible import constants
 from ansible.errors import AnsibleFilterError
 from jinja2 import pass_context
 
-from bulkhead.config import places, shape
+from bulkhead.config import ceiling, places, shape
 from bulkhead.config.applications import SCOPE, descriptions
 from bulkhead.config.defaults import beside, completed
 from bulkhead.config.host_variables import values_of
@@ -107,6 +107,15 @@ def memory_share(context: Any, megabytes: int, tier: str) -> int:
     return divide(megabytes, tiers, minimums)[tier]
 
 
+@pass_context
+def memory_limits(context: Any, megabytes: int, application: str) -> Mapping[str, Any]:
+    """The value of `release_memory_limits`; empty on a host that runs no application."""
+    tiers = [group for group in TIERS if context["inventory_hostname"] in _hosts_of(context, group)]
+    applications = ((own, _completed(context, own)) for own in _descriptions(context))
+    beat = context.get("celery_beat_memory_megabytes", BEAT_MEGABYTES)
+    return ceiling.limits(int(megabytes), tiers, applications, int(beat)).get(application) or {}
+
+
 def node_servers(hosts: Sequence[str], hostvars: Mapping[str, Any]) -> list[dict[str, str]]:
     """shape.node_servers, with cached addresses."""
     addresses = values_of("node_address", hosts, hostvars)
@@ -134,4 +143,8 @@ class FilterModule:
             function.__name__: (_of_application if function in shape.OF_APPLICATION else _filter)(function)
             for function in (*shape.FILTERS, previous_logins, project_page, project_program, project_script)
         }
-        return filters | {"memory_share": memory_share, "node_servers": _filter(node_servers)}
+        return filters | {
+            "memory_limits": memory_limits,
+            "memory_share": memory_share,
+            "node_servers": _filter(node_servers),
+        }

@@ -28,10 +28,12 @@ USERS = ("{}", "{}-www", "{}-build")
 UNITS = (
     *("bulkhead-catch-up-{}.service", "bulkhead-metrics-{}.service", "{}-*.timer", "{}-*"),
     *("request-*-{}.service", "valkey-server@{}.service", "valkey-watch-{}.service"),
+    "system-applications-{}.slice",
 )
 PROGRAMS = ("release", "catch-up", "process", "timer", "metrics", "*-member", "haproxy-ma*")
 FILES = (
     *DIRECTORIES,
+    "/run/systemd/system/{}-*@*.service.d",
     *(f"{SYSTEMD}/{unit}" for unit in (*UNITS, "valkey-server@{}.service.d", "bulkhead-build-{}-.service.d")),
     *(f"/usr/local/lib/bulkhead/{program}-{{}}" for program in PROGRAMS),
     *("/usr/local/lib/bulkhead/queue_worker-{}.py", "/etc/tmpfiles.d/bulkhead-{}.conf"),

@@ -149,6 +149,8 @@ def complete(
             # Its child processes may outlive it and hold its output open.
             for thread in relays:
                 thread.join(OUTPUT_SECONDS)
+    if code == -signal.SIGKILL:
+        raise Refusal(f"{label} was killed, probably out of memory; {consequence}; run: bulkhead status")
     if code:
         raise Refusal(f"{label} exited with {code}, see above; {consequence}")
 

@@ -153,6 +153,10 @@ def run_action(args: argparse.Namespace, action: str) -> int:
 
         require_current(node, args.user, args.wait)
         return 0
+    if args.action in ("run", "check", "migrate", "after"):
+        from bulkhead.node.release.slices import enter  # as in change()
+
+        enter(node)
     if args.action == "run":
         return run(node, args.command)
     with host.locked(action):

@@ -10,7 +10,8 @@ import time
 from collections.abc import Collection
 from subprocess import DEVNULL
 
-from bulkhead.node.release import host, static, systemd
+from bulkhead.node.application.memory_use import DROP_IN
+from bulkhead.node.release import host, slices, static, systemd
 from bulkhead.node.release.host import ApplicationHost
 
 POOL_UNIT = "# Managed by the role gunicorn."  # the header of the role's files; others are left alone
@@ -77,7 +78,8 @@ def retire(node: ApplicationHost, pools: Collection[str], dry_run: bool) -> None
         systemd.systemctl("stop", *(f"{prefix}.socket" for prefix in obsolete))
         systemd.systemctl("stop", *(f"{prefix}{rest}" for prefix in obsolete for rest in ("@*", "-ready@*")))
         for prefix in obsolete:
-            for rest in (".*", "@*", "-ready@*"):
+            slices.remove_drop_in(units / f"{prefix}@.service.d" / DROP_IN)
+            for rest in (".*", "@*.service", "-ready@*"):
                 for file in (*systemd.BOOT_LINKS.glob(prefix + rest), *units.glob(prefix + rest)):
                     file.unlink()
         systemd.systemctl("daemon-reload")
@@ -112,6 +114,7 @@ def forget_services(node: ApplicationHost) -> bool:
         for link in systemd.BOOT_LINKS.glob(pattern):
             link.unlink()
     for file in obsolete:
+        slices.remove_drop_in(file.with_name(f"{file.name}.d") / DROP_IN)
         file.unlink()
     systemd.systemctl("daemon-reload")
     # A timer that was due since its settings were removed has failed.

@@ -8,7 +8,7 @@ from collections.abc import Collection
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import sync_directory
-from bulkhead.node.release import host, marks, remove, services, settings, static, systemd, timers
+from bulkhead.node.release import host, marks, remove, services, settings, slices, static, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.reload import reload
 from bulkhead.node.release.services import KINDS, Pool, Process, Single
@@ -89,6 +89,7 @@ def switch(
         systemd.systemctl("stop", *old)
         # A command that runs once in the cluster can start only now.
         services.wait_ready([single for single in required if isinstance(single, Single)], release)
+    slices.unpin(node)
     # An instance that failed earlier stays listed until it is reset.
     systemd.systemctl("reset-failed", *node.units("*"), check=False)
     print(f"serving {release}", flush=True)

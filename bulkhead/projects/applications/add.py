@@ -12,10 +12,11 @@ from typing import Any
 
 import yaml
 
-from bulkhead.config import places, secrets, uploads
-from bulkhead.config.applications import MAX_SLOT, VARIABLE
+from bulkhead.config import ceiling, places, secrets, uploads
+from bulkhead.config.applications import MAX_SLOT, VARIABLE, descriptions
 from bulkhead.config.inventory import Inventory, load
 from bulkhead.config.problem import listed
+from bulkhead.config.tiers import tiers_of
 from bulkhead.errors import SettingsError
 from bulkhead.operations.skeleton import playbooks
 from bulkhead.preflight.applications import name_problem
@@ -131,7 +132,7 @@ def _hosts_file(file: Path, inventory: Inventory, groups: list[str]) -> dict[Pat
 
 
 def _changes(before: Inventory, after: Inventory, groups: list[str]) -> Iterator[str]:
-    """New tiers and limits. Pools and queues without a limit of their own divide the memory again."""
+    """New tiers and limits. Pools and queues without a limit of their own leave room for the new ones."""
     if groups:
         yield f"  new tiers on every host: {', '.join(groups)}"
     old = dict(_limits(before))
@@ -141,8 +142,23 @@ def _changes(before: Inventory, after: Inventory, groups: list[str]) -> Iterator
 
 
 def _limits(inventory: Inventory) -> Iterator[tuple[str, str]]:
+    derived = _derived_limits(inventory)
     for own in inventory.per_application:
-        for kind, count in (("pool", "workers"), ("queue", "concurrency")):
+        for kind, prefix, count in (("pool", "", "workers"), ("queue", "queue-", "concurrency")):
             for name, entry in (own.application.get(f"{kind}s") or {}).items():
-                limit = f"{entry.get('memory_megabytes')} MB, {count} {entry.get(count)}"
+                unit = f"{own.application_name}-{prefix}{name}"
+                limit = f"{derived.get(unit, entry.get('memory_megabytes'))} MB, {count} {entry.get(count)}"
                 yield f"{own.application_name}, {kind} {name}", limit
+
+
+def _derived_limits(inventory: Inventory) -> dict[str, int]:
+    """The lowest of all hosts, by unit name."""
+    inventory = inventory.cluster
+    completed = (own.application for own in inventory.per_application)
+    applications = list(zip(descriptions(inventory.variables), completed, strict=True))
+    lowest: dict[str, int] = {}
+    for host in (*inventory.hosts("app_servers"), *inventory.hosts("workers")):
+        groups = [tier.group for tier in tiers_of(inventory, host.name)]
+        for own in ceiling.limits(host.literal("node_memory_megabytes", 0), groups, applications).values():
+            lowest |= {unit: min(limit, lowest.get(unit, limit)) for unit, limit in own["derived"].items()}
+    return lowest

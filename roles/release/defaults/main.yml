@@ -57,3 +57,6 @@ release_catch_up_port: 8435
 
 # For an additional application, `-NAME`. It ends the names of its files, units and programs.
 release_suffix: ""
+
+# The shared inventory derives them from the host's memory. Without them, only the limits of the services' units apply.
+release_memory_limits: {}

@@ -4,6 +4,18 @@
   ansible.builtin.systemd_service:
     daemon_reload: true
 
+# After a reload, systemd passes a running unit's new limits to the kernel only when another unit starts in its slice.
+- name: Apply the memory limits
+  ansible.builtin.shell:
+    cmd: |
+      set -eo pipefail
+      for slice in $(systemctl show --value --property=Slice '{{ release_application }}-*@*.service' | sort -u); do
+          systemd-run --scope --quiet --collect --slice="$slice" true
+      done
+    executable: /bin/bash
+  listen: Reload systemd
+  changed_when: true
+
 - name: Renew the system's trusted CAs
   ansible.builtin.command:
     cmd: update-ca-certificates
@@ -14,6 +26,13 @@
     name: bulkhead-catch-up{{ release_suffix }}.service
     state: "{{ 'restarted' if release_hosts | length > 1 else 'stopped' }}"
     enabled: "{{ release_hosts | length > 1 }}"
+    daemon_reload: true
+  when: not ansible_check_mode
+
+- name: Restart bulkhead-memory
+  ansible.builtin.systemd_service:
+    name: bulkhead-memory.service
+    state: restarted
     daemon_reload: true
   when: not ansible_check_mode
 

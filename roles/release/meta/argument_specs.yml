@@ -100,3 +100,9 @@ argument_specs:
         type: int
         default: 8435
         description: Port on which they serve the live release to a host that has missed a deploy.
+      release_memory_limits:
+        type: dict
+        default: {}
+        description: >-
+          Limits in MB: the `ceiling` of all applications, this `application`, and its `derived` and `explicit` pools
+          and queues by unit name.

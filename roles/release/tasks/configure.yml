@@ -22,6 +22,12 @@
         template: bulkhead-catch-up.service.j2
         mode: "0644"
         notify: Restart bulkhead-catch-up
+      # One for all applications. The entries before its launcher are the package, which is listed above.
+      - "{{ {'memory-use': 'Restart bulkhead-memory'} | node_programs | last }}"
+      - path: /etc/systemd/system/bulkhead-memory.service
+        template: bulkhead-memory.service.j2
+        mode: "0644"
+        notify: Restart bulkhead-memory
       # Settings of the release program.
       - path: /etc/bulkhead/release{{ release_suffix }}.json
         content: "{{ __release_settings | to_nice_json(sort_keys=true) }}\n"

@@ -8,5 +8,8 @@
 - name: Configure
   ansible.builtin.import_tasks: configure.yml
 
+- name: Memory
+  ansible.builtin.import_tasks: memory.yml
+
 - name: Service
   ansible.builtin.import_tasks: service.yml

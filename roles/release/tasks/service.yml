@@ -5,3 +5,10 @@
     state: started
     enabled: true
   when: release_hosts | length > 1 and not (ansible_check_mode and release_settings_written is changed)
+
+- name: Start bulkhead-memory
+  bulkhead_service:
+    name: bulkhead-memory.service
+    state: started
+    enabled: true
+  when: not (ansible_check_mode and release_settings_written is changed)

@@ -28,3 +28,6 @@ __release_common_settings: "{{ __release_all_settings | rejectattr('key', 'eq', 
 __release_direct_settings: >-
   {{ __release_all_settings | selectattr('key', 'eq', 'ETCD_PASSWORD') | items2dict
      | combine(release_direct_environment) }}
+
+__release_memory_plan: >-
+  {{ release_memory_limits | memory_plan(release_application, __release_memory_use.stdout | from_json) }}

@@ -5,8 +5,8 @@ builder_packages: "{{ application.packages | default([]) + application.build_pac
 builder_is_shared: "{{ applications | default({}, true) | length > 0 }}"
 builder_shares_host: "{{ inventory_hostname in groups | tier_hosts(runs_application=true) }}"
 
-# Other tiers divide the whole memory among themselves, but leave about a third unused during a build: the
-# application's share has room for a second release, and half of the database's share is page cache.
+# Other tiers divide the whole memory among themselves, but usually leave a third unused: applications are
+# rarely at their ceiling, and half of the database's share is page cache. Otherwise the kernel kills the build first.
 builder_memory_percent: "{{ 33 if __builder_has_other_tiers else 85 }}"
 builder_disk_megabytes_per_second: "{{ 100 if __builder_has_other_tiers else 0 }}"
 __builder_has_other_tiers: >-

@@ -1,0 +1,42 @@
+"""Brings the application's commands, and instances that started outside it, under the memory ceiling."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from pathlib import Path
+
+from bulkhead.node.application.memory_use import PIN, PINS, UNITS, slice_of
+from bulkhead.node.release import host, systemd
+from bulkhead.node.release.host import ApplicationHost
+
+
+def enter(node: ApplicationHost) -> None:
+    """Runs this program again in the application's slice, with the same process id and terminal.
+
+    If a unit has started it, it stays there, so that the unit's limits apply and a stop reaches it.
+    """
+    name = slice_of(node.application)
+    if "INVOCATION_ID" in os.environ or not (UNITS / name).exists():  # systemd-run sets it too
+        return
+    options = ["--scope", "--quiet", "--collect", "--expand-environment=no", f"--slice={name}"]
+    # The default description is the command line, which may contain a secret.
+    options += [f"--description={node.application} command", "--property=OOMPolicy=continue"]
+    os.execv("/usr/bin/systemd-run", ["systemd-run", *options, "--", *sys.orig_argv])  # noqa: S606
+
+
+def unpin(node: ApplicationHost) -> None:
+    """Lets stopped instances start in the application's slice, for example in a rollback."""
+    if pins := set(PINS.glob(f"{node.application}-*/{PIN}")):
+        pins -= {PINS / f"{service.unit(release)}.d" / PIN for service, release in host.running(node)}
+    for pin in pins:
+        remove_drop_in(pin)
+    if pins:
+        systemd.systemctl("daemon-reload")
+
+
+def remove_drop_in(file: Path) -> None:
+    file.unlink(missing_ok=True)
+    with contextlib.suppress(OSError):  # it is missing, or has an operator's files
+        file.parent.rmdir()

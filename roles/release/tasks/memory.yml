@@ -1,0 +1,23 @@
+---
+- name: Read the memory limits and peaks
+  ansible.builtin.command:
+    cmd: python3 -I -
+    stdin: "{{ none | memory_probe }}"
+  register: __release_memory_use
+  changed_when: false # read-only
+  check_mode: false
+  tags: covered
+
+# Before the roles of the services, whose units name the slice.
+- name: Write the memory limits
+  bulkhead_files:
+    files: "{{ __release_memory_plan.files }}"
+  notify: Reload systemd
+
+- name: Warn about memory limits below a peak
+  bulkhead_warning:
+    lines: "{{ __release_memory_plan.warnings }}"
+
+- name: Let later converges review a limit that was kept
+  bulkhead_check:
+    succeeds: test {{ __release_memory_plan.warnings | length }} = 0
