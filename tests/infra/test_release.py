@@ -52,3 +52,10 @@ def test_application_cannot_read_the_hosts_key(host: testinfra.host.Host) -> Non
     with host.sudo():
         assert host.run("runuser -u %s -- test -r /etc/bulkhead/pki/ca.crt", name).rc == 0
         assert host.run("runuser -u %s -- test -r /etc/bulkhead/pki/node.key", name).rc == 1
+
+
+def test_applications_have_a_memory_ceiling_and_a_history(host: testinfra.host.Host) -> None:
+    with host.sudo():
+        ceiling = host.check_output("systemctl show --value --property=MemoryMax system-applications.slice")
+        assert host.service("bulkhead-memory").is_running
+    assert int(ceiling) < host.ansible.get_variables()["node_memory_megabytes"] * 2**20

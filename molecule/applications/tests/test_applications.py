@@ -125,7 +125,13 @@ def test_logins_are_refused_by_the_other_applications_services(name, other):
 def test_each_has_limits_for_memory_and_connections():
     for own in load().per_application:
         name, megabytes = own.application_name, own.application["pools"]["web"]["memory_megabytes"]
-        assert int(on("host1", f"systemctl show --value -p MemoryMax '{name}-web@*'")) == megabytes * 2**20
+        own_slice = f"system-applications-{name}.slice"
+        assert own_slice in on("host1", f"systemctl show --value -p ControlGroup '{name}-web@*'")
+        pool, application, ceiling = (
+            int(on("host1", f"systemctl show --value -p MemoryMax '{unit}'")) // 2**20
+            for unit in (f"{name}-web@*", own_slice, "system-applications.slice")
+        )
+        assert megabytes <= pool < application < ceiling
     query = "SELECT rolconnlimit FROM pg_roles WHERE rolname IN ('shop', 'blog')"
     shop, blog = map(int, on("host1", f'sudo -iu postgres psql -Atc "{query}"').split())
     assert 0 < min(shop, blog) < shop + blog < max_connections()

@@ -4,12 +4,17 @@ import os
 import pathlib
 import shutil
 import sys
+import tempfile
 import time
 from urllib.parse import parse_qs, quote
 
 HERE = pathlib.Path(__file__).parent
 if "EXAMPLE_CRASH" in os.environ:
     raise RuntimeError("this setting breaks the application")
+LEAKED = []
+while (HERE / "leaks").exists():
+    LEAKED.append(b"x" * 2**24)
+    time.sleep(0.05)  # the rate of the leak
 
 
 def readyz(_query):
@@ -75,6 +80,20 @@ def page(query):
     return "200 OK", [b"x" * size], ("Content-Length", str(size))
 
 
+def allocate(query):
+    block = b"x" * (int(query["megabytes"][0]) * 2**20)
+    if "leak" in query:
+        LEAKED.append(block)
+    return "200 OK", [b"allocated\n"]
+
+
+def cache(query):
+    """Fills the page cache."""
+    with tempfile.TemporaryFile() as file:
+        file.writelines(b"x" * 2**20 for _ in range(int(query["megabytes"][0])))
+    return "200 OK", [b"cached\n"]
+
+
 def hello(_query):
     return "200 OK", [b"hello\n"]
 
@@ -89,6 +108,8 @@ PATHS = {
     "/api/slow": slow,
     "/hold": hold,
     "/api/hold": hold,
+    "/allocate": allocate,
+    "/api/cache": cache,
     "/page": page,
     "/which": which,
 }
