@@ -52,7 +52,8 @@ class Bucket:
 
     def mirror(self, directory: Path) -> None:
         directory.mkdir(exist_ok=True)
-        self._run("sync", self._remote, directory)
+        # The claims of bulkhead_storage.py vanish during the copy, which would fail it.
+        self._run("sync", "--exclude=.bulkhead-claims/**", self._remote, directory)
 
     def add(self, directory: Path, existing: str = "--ignore-existing") -> None:
         """`existing`: rclone's rule for files that the bucket has already."""
