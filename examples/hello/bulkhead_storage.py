@@ -14,7 +14,6 @@ import mimetypes
 import os
 import posixpath
 import re
-import secrets
 import time
 from contextvars import ContextVar
 from pathlib import PurePosixPath
@@ -189,7 +188,7 @@ class _Claim:
     def __init__(self, storage: Storage, name: str) -> None:
         self.storage, self.name = storage, name
         self.prefix = storage._normalize_name(f"{_claims_of(name)}@")
-        self.key = f"{self.prefix}{time.time_ns()}-{secrets.token_hex(8)}"
+        self.key = f"{self.prefix}{time.time_ns()}-{os.urandom(8).hex()}"
         self.written_at = 0.0
 
     def acquire(self) -> bool:

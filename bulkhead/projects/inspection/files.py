@@ -11,7 +11,6 @@ from pathlib import PurePosixPath
 from bulkhead.config.derived_settings import PROVIDED
 from bulkhead.config.filers import path_of
 from bulkhead.config.places import FILES
-from bulkhead.projects.inspection import overlay
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.layout import Layout
 from bulkhead.projects.inspection.paths import directories_of, directory
@@ -42,11 +41,12 @@ if "UPLOADS_S3_OPTIONS" in os.environ:  # the environment has an object store or
     # Before Django 5.1, these settings replace STORAGES and conflict with it. Later versions ignore them.
     globals().pop("DEFAULT_FILE_STORAGE", None)
     _static = globals().pop("STATICFILES_STORAGE", None) if django.VERSION < (5, 1) else None
+    UPLOADS_INHERIT_AWS_SETTINGS = False  # those of the project are for another bucket
     STORAGES = {
         "staticfiles": {"BACKEND": _static or "django.contrib.staticfiles.storage.StaticFilesStorage"},
         **globals().get("STORAGES", {}),
         "default": {
-            "BACKEND": "bulkhead_storage.Storage",
+            "BACKEND": "bulkhead_storage.Storage",  # a deploy adds this module
             "OPTIONS": json.loads(os.environ["UPLOADS_S3_OPTIONS"]),
         },
     }
@@ -118,7 +118,11 @@ def uploads(settings: Settings, description: Description) -> None:
             "If it does not run in production, remove `needs_directory` to allow the object store."
         )
     description.application["media"] = Line(media, "unless the environment has an object store or a bucket")
-    description.files[overlay.path_of(layout, STORAGE.stem)] = STORAGE.read_text()
+    if settings.current("AWS_LOCATION"):
+        description.remark(
+            "Uploads ignore AWS_LOCATION. If this cluster already has files below it, remove "
+            "UPLOADS_INHERIT_AWS_SETTINGS from the overlay."
+        )
     description.state(_BUCKET)
     description.files[VOLUMES] = VOLUMES_TEXT
     urls = (settings.value("MEDIA_URL"), *sorted(settings.texts("MEDIA_URL")))

@@ -18,7 +18,9 @@ from bulkhead.config.checks import Checks
 from bulkhead.config.derived_settings import derived_settings
 from bulkhead.errors import RefusedError
 from bulkhead.node.release import settings_check
+from bulkhead.operations.releases.build import _modules
 from bulkhead.operations.releases.build.placeholders import PROVIDED
+from bulkhead.operations.releases.build.source import source_files
 from bulkhead.operations.tiers.application.checks import judge
 from bulkhead.projects.inspection.describe import describe
 from bulkhead.projects.inspection.text import text_of
@@ -81,6 +83,8 @@ class Project:
         for path, text in description.files.items():
             if path.startswith("overlay/"):
                 (self.root / path.removeprefix("overlay/")).write_text(text)
+        for file in _modules.completed(source_files(self.root), ""):
+            (self.root / file.path).write_bytes(file.content)
         self.text = text_of(description, "../shop")
         data = yaml.safe_load(self.text)
         self.application = application = data["application"]

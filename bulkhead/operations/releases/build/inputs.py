@@ -15,7 +15,7 @@ from bulkhead.config import places
 from bulkhead.config.application import Application
 from bulkhead.errors import SettingsError
 from bulkhead.node import build_release
-from bulkhead.operations.releases.build import requirements, source
+from bulkhead.operations.releases.build import _modules, requirements, source
 from bulkhead.operations.releases.build.requirements import Requirements
 from bulkhead.operations.releases.build.source import Source, SourceFile, source_files
 from bulkhead.operations.releases.manifest import Platform
@@ -40,7 +40,7 @@ def read(application: Application, revision: str = "") -> Inputs:
             if path not in files and not (opened.root / path).is_relative_to(opened.project):
                 files |= {file.path: file for file in _below(opened, path)}
         files |= {file.path: file for file in _added(application, opened.directory)}
-        in_order = sorted(files.values(), key=lambda file: file.path)
+        in_order = _modules.completed(list(files.values()), opened.directory)
         return Inputs(in_order, opened.directory, opened.commit, required)
 
 
