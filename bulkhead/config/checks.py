@@ -20,6 +20,7 @@ SINCE_VERSION_2 = (
         "mail",
     ),
     *("eager_tasks", "development", "open_permissions", "unset", "empty", "django", "incomplete"),
+    *("lost_tasks", "unconfirmed_tasks", "overwritten_uploads"),
 )
 OF_PAGES = ("page", "redirect", "asset", "mixed_content", "no_page")
 Waiver = Annotated[

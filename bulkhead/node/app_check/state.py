@@ -98,9 +98,13 @@ def _is_written(value: Value) -> bool:
 
 
 def storage(site: Site) -> Iterator[Finding]:
-    if "UPLOADS_URL" in site.environment and str(site.get("STORAGES.default.BACKEND")).startswith(
-        "storages."
-    ):
+    if not str(site.get("STORAGES.default.BACKEND")).startswith("storages."):
+        return
+    if "UPLOADS_URL" in site.environment:
         message = "STORAGES.default gives browsers the object store's internal address"
         fix = "Use bulkhead_storage.Storage (docs/uploads.md)."
         yield Finding("uploads", "STORAGES.default", message, fix, is_certain=True)
+    elif "UPLOADS_S3_OPTIONS" in site.environment:
+        message = "with STORAGES.default, simultaneous uploads with one name overwrite each other"
+        fix = in_overlay('STORAGES["default"]["BACKEND"] = "bulkhead_storage.Storage"')
+        yield Finding("overwritten_uploads", "STORAGES.default", message, fix)

@@ -1,0 +1,140 @@
+"""`task.delay()` with the overlay of app.inspect, and what app.check says about tasks."""
+
+import os
+import signal
+import socket
+import subprocess
+
+import pytest
+
+from tests import loopback
+from tests.scenario import only_long
+from tests.unit.config.test_app_check import HOST, findings
+from tests.unit.config.test_overlay import POSTGRES, Project
+
+pytestmark = pytest.mark.real_programs
+
+NAMESPACE = "app.config_from_object('django.conf:settings', namespace='CELERY')"
+OWN = {"max_retries": 7}
+SHOW = """
+import json, shop.wsgi
+print(json.dumps(shop.app.producer_pool.acquire().connection.transport_options))
+"""
+# For each line, it sends a task. It prints the length of the queue, or the error.
+PUBLISHER = """
+import faulthandler, sys, shop.wsgi, bulkhead_celery
+bulkhead_celery._CONFIRM_SECONDS = 5
+@shop.app.task
+def task(): pass
+for line in sys.stdin:
+    faulthandler.dump_traceback_later(90, exit=True)
+    try:
+        task.delay()
+        with shop.app.connection_for_write() as connection:
+            print(connection.default_channel.queue_declare("celery", passive=True).message_count)
+    except Exception as error:
+        print(type(error).__name__)
+    faulthandler.cancel_dump_traceback_later()
+"""
+
+
+@pytest.fixture(scope="module")
+def python(tmp_path_factory):
+    return loopback.virtualenv(tmp_path_factory.mktemp("celery"), "examples/hello/requirements.txt")
+
+
+def project(python, root, settings="", configure=NAMESPACE, package="from .celery import app"):
+    application = f"from celery import Celery\napp = Celery('shop')\n{configure}"
+    return Project(python, root, settings, **{"shop/celery.py": application, "shop/__init__.py": package})
+
+
+def test_overlay_confirms_and_keeps_the_projects_options(python, tmp_path):
+    for number, (settings, configure, expected) in enumerate(
+        [
+            ("", "", {}),
+            (f"CELERY_BROKER_TRANSPORT_OPTIONS = {OWN}", NAMESPACE, OWN),
+            (f"JOBS_BROKER_TRANSPORT_OPTIONS = {OWN}", NAMESPACE.replace("CELERY", "JOBS"), OWN),
+            (f"BROKER_TRANSPORT_OPTIONS = {OWN}", "app.config_from_object('django.conf:settings')", OWN),
+            ("", "app.conf.broker_transport_options = {'confirm_publish': 0}", {"confirm_publish": 0}),
+        ]
+    ):
+        options = project(python, tmp_path / str(number), settings, configure).inspect().run("-c", SHOW)
+        assert options.items() >= {"confirm_publish": True, **expected}.items()
+
+
+@pytest.mark.parametrize("package", ["from .celery import app", ""])
+def test_check_warns_of_tasks_that_can_be_lost(python, tmp_path, package):
+    def warnings(site):
+        site.environment["QUEUES"] = "celery"
+        return {check for check, _, is_certain in findings(site) if not is_certain}
+
+    site = project(python, tmp_path / "defaults", POSTGRES + HOST, package=package)
+    assert warnings(site) == {"lost_tasks", "unconfirmed_tasks"}
+    assert warnings(site.inspect()) - {"local_cache"} == {"lost_tasks"}
+    safe = "CELERY_TASK_ACKS_LATE = True\nCELERY_BROKER_TRANSPORT_OPTIONS = {'confirm_publish': True}"
+    assert warnings(project(python, tmp_path / "safe", POSTGRES + HOST + safe, package=package)) == set()
+
+
+@pytest.fixture
+def rabbitmq(tmp_path):
+    with loopback.debian("rabbitmq-server", "erlang-base", "erlang-crypto") as (root, environment):
+        port, epmd, erlang = loopback.free_port(), loopback.free_port(), root / "usr/lib/erlang"
+        programs = next(root.glob("usr/lib/rabbitmq/lib/*/sbin"))
+        launcher = erlang / "bin/erl"
+        launcher.write_text(launcher.read_text().replace("/usr/lib/erlang", str(erlang)))
+        environment |= {
+            "HOME": str(tmp_path),
+            "PATH": f"{erlang}/bin:{os.defpath}",
+            "ERL_LIBS": "/usr/lib/erlang/lib",
+            "ERL_EPMD_PORT": str(epmd),
+            "ERL_FLAGS": "-start_epmd false +S 1 +sbwt none -kernel inet_dist_use_interface {127,0,0,1}",
+            "RABBITMQ_NODENAME": "test@localhost",
+            "RABBITMQ_NODE_IP_ADDRESS": "127.0.0.1",
+            "RABBITMQ_NODE_PORT": str(port),
+            "RABBITMQ_DIST_PORT": str(loopback.free_port()),
+            **{
+                f"RABBITMQ_{name}": str(tmp_path / name)
+                for name in ("MNESIA_BASE", "LOG_BASE", "CONFIG_FILE", "ENABLED_PLUGINS_FILE")
+            },
+        }
+        with (
+            loopback.server(epmd, *erlang.glob("erts-*/bin/epmd"), "-address", "127.0.0.1", env=environment),
+            loopback.server(port, programs / "rabbitmq-server", env=environment) as broker,
+        ):
+            yield (
+                port,
+                broker,
+                lambda *command: loopback.run(programs / "rabbitmqctl", *command, env=environment),
+            )
+
+
+@only_long
+def test_delay_with_silent_blocked_and_frozen_brokers(python, tmp_path, rabbitmq):
+    port, broker, control = rabbitmq
+    site = project(python, tmp_path).inspect()
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        urls = f"amqp://127.0.0.1:{silent.getsockname()[1]};amqp://127.0.0.1:{port}"
+        with subprocess.Popen(
+            [python, "-uc", PUBLISHER],
+            cwd=site.root,
+            env=site.environment | {"CELERY_BROKER_URL": urls},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        ) as publisher:
+
+            def delay():
+                print(file=publisher.stdin, flush=True)
+                return publisher.stdout.readline().strip()
+
+            assert delay() == "1"
+            control("close_all_connections", "failover")
+            assert delay() == "2"
+            control("set_vm_memory_high_watermark", "0")
+            assert [delay() for _ in range(3)] == ["OperationalError"] * 3
+            control("set_vm_memory_high_watermark", "0.9")
+            assert delay() == "4"  # the first blocked task arrived once, and the others were never sent
+            os.killpg(broker.pid, signal.SIGSTOP)
+            assert delay() == "OperationalError"
+            os.killpg(broker.pid, signal.SIGCONT)
+            assert int(delay()) >= 5
