@@ -33,6 +33,10 @@ DATABASES["default"] = {{
 if "DATABASE_POOLING" in os.environ:
     DATABASES["default"]["DISABLE_SERVER_SIDE_CURSORS"] = True
 """
+_SEARCH = """\
+if not any(app.startswith("django.contrib.postgres") for app in INSTALLED_APPS):
+    INSTALLED_APPS = [*INSTALLED_APPS, "django.contrib.postgres"]  # the search index needs it on PostgreSQL
+"""
 
 
 class Connection(NamedTuple):
@@ -52,6 +56,8 @@ def decide(settings: Settings, description: Description) -> None:
     # Django's connections belong to threads, and under ASGI each request has a new one.
     age = "0" if "asgi" in description.application else '0 if _options.get("pool") else 300'
     description.state(_DATABASE.format(engine=engine, age=age))
+    if settings.has_app("wagtail.search") or settings.has_app("modelsearch"):
+        description.state(_SEARCH)
     _aliases(settings, description)
     engines = {
         text for text in settings.texts("DATABASES") if re.fullmatch(r"[\w.]*(backend|mysql)[\w.]*\b", text)

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 
 from bulkhead.config.ansible_values import is_secret
 from bulkhead.config.derived_settings import PROVIDED
-from bulkhead.node.app_check.addresses import SITE_SETTING
+from bulkhead.node.app_check.addresses import EXAMPLE, LOCAL, SITE_SETTING
 from bulkhead.node.app_check.variables import DEVELOPMENT, STAGE, SWITCH
 from bulkhead.node.release.settings_check import is_own_key
 from bulkhead.projects.inspection import redis
@@ -126,7 +126,11 @@ def keys(settings: Settings, description: Description) -> None:
 
 
 def site(settings: Settings, description: Description) -> None:
-    """The site's own address, if it would be localhost."""
+    """The site's own address, if it would be localhost or an example domain."""
+    for name in filter(SITE_SETTING.fullmatch, settings.names):
+        url = re.fullmatch(r"https?://([\w.-]+)(?::\d+)?(/[\w/.-]*)?", str(settings.value(name)))
+        if url and not settings.variables(name) and (LOCAL.fullmatch(url[1]) or EXAMPLE.fullmatch(url[1])):
+            description.state(f'{name} = f"https://{{ALLOWED_HOSTS[0]}}{url[2] or ""}"\n')
     for variable in _unconditional(settings):
         local = _LOCALHOST.fullmatch(variable.default) if isinstance(variable.default, str) else None
         if local and _SITE.fullmatch(variable.name) and variable.name not in description.names():

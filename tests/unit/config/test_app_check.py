@@ -102,6 +102,22 @@ PAGE_SIZE = os.getenv("PAGE_SIZE", 20)
     assert {"PAGE_SIZE", "DATABASE_HOST"} <= set(result["variables"])
 
 
+def test_plain_s3_storage_is_a_warning(python, tmp_path):
+    settings = 'STORAGES = {"default": {"BACKEND": "storages.backends.s3.S3Storage"}}'
+    project = Project(python, tmp_path, POSTGRES + HOST + settings)
+    project.environment["UPLOADS_S3_OPTIONS"] = "{}"
+    assert findings(project) == {("overwritten_uploads", "STORAGES.default", False)}
+
+
+def test_draft_replaces_only_placeholders_of_the_sites_address(python, tmp_path):
+    settings = 'WAGTAILADMIN_BASE_URL = "http://example.com"\nSITE_URL = "https://shop.org"'
+    values = Project(python, tmp_path, settings).inspect().settings()
+    assert (values["WAGTAILADMIN_BASE_URL"], values["SITE_URL"]) == (
+        "https://shop.example",
+        "https://shop.org",
+    )
+
+
 def test_suggested_lines_remove_the_findings(python, tmp_path):
     settings = (
         POSTGRES
