@@ -6,17 +6,17 @@ win, wherever they are set. A Django setting could not do that: Celery may not r
 
 from __future__ import annotations
 
-import socket
+import time
 from typing import Any
 
-from amqp import spec
 from celery import Celery
 from kombu.exceptions import OperationalError
 from kombu.transport import pyamqp
 
 # Longer than a queue's leader election. After it, Celery sends the task again, which can duplicate it.
 _CONFIRM_SECONDS = 15
-_BLOCKED_SECONDS = 0.1
+_PAUSE_SECONDS = 15
+_ALARM = "The brokers block publishers: they are low on memory or disk. Run: bulkhead status"
 _OPTIONS = {
     "confirm_publish": True,
     # By default, one silent broker uses up the time for all of them.
@@ -26,35 +26,30 @@ _original_connection_for_write = Celery.connection_for_write
 
 
 class _Channel(pyamqp.Channel):
-    """A broker with an alarm stops reading, and delivers what was sent once it clears. So this neither sends
-    more, nor lets Celery retry on another connection."""
-
-    _is_confirmation_due = False
+    paused_until = 0.0  # for the whole process
 
     def basic_publish_confirm(self, *args: Any, **kwargs: Any) -> Any:
-        kwargs["confirm_timeout"] = kwargs.get("confirm_timeout") or kwargs.get("timeout") or _CONFIRM_SECONDS
         connection = self.connection
-        try:
-            if self._is_confirmation_due:
-                self.wait([spec.Basic.Ack, spec.Basic.Nack], timeout=_BLOCKED_SECONDS)
-                self._is_confirmation_due = False
+        if connection is None or connection.on_blocked:  # closed, or its owner handles alarms
             return super().basic_publish_confirm(*args, **kwargs)
-        except socket.timeout:  # noqa: UP041 - not an alias before Python 3.10
-            if not connection.has_alarm:
-                raise
-            self._is_confirmation_due = True
-            raise OperationalError("The brokers are low on memory or disk. Run: bulkhead status") from None
+        if time.monotonic() < _Channel.paused_until:
+            raise OperationalError(_ALARM)
+        kwargs["confirm_timeout"] = kwargs.get("confirm_timeout") or kwargs.get("timeout") or _CONFIRM_SECONDS
+        connection.on_blocked = _pause
+        try:
+            return super().basic_publish_confirm(*args, **kwargs)
+        except (TimeoutError, OperationalError):
+            connection.collect()  # Kombu's orderly close would wait for the same broker
+            raise
+        finally:
+            connection.on_blocked = None
 
 
-class _Connection(pyamqp.Connection):
-    Channel = _Channel
-    has_alarm = False
-
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        if kwargs.get("confirm_publish") and not {"on_blocked", "on_unblocked"} & kwargs.keys():
-            kwargs["on_blocked"] = lambda _reason: setattr(self, "has_alarm", True)
-            kwargs["on_unblocked"] = lambda: setattr(self, "has_alarm", False)
-        super().__init__(*args, **kwargs)
+def _pause(_reason: str) -> None:
+    """A broker keeps each blocked connection, and delivers its task when the alarm clears. So retries would
+    add duplicates, and Celery does not retry this error."""
+    _Channel.paused_until = time.monotonic() + _PAUSE_SECONDS
+    raise OperationalError(_ALARM)
 
 
 def _connection_for_write(app: Any, *args: Any, **kwargs: Any) -> Any:
@@ -64,5 +59,5 @@ def _connection_for_write(app: Any, *args: Any, **kwargs: Any) -> Any:
     return connection
 
 
-pyamqp.Transport.Connection = _Connection
+pyamqp.Connection.Channel = _Channel
 Celery.connection_for_write = _connection_for_write

@@ -31,7 +31,8 @@ for line in sys.stdin:
     try:
         task.delay()
         with shop.app.connection_for_write() as connection:
-            print(connection.default_channel.queue_declare("celery", passive=True).message_count)
+            length = connection.default_channel.queue_declare("celery", passive=True).message_count
+        print(length)
     except Exception as error:
         print(type(error).__name__)
     faulthandler.cancel_dump_traceback_later()
@@ -131,10 +132,11 @@ def test_delay_with_silent_blocked_and_frozen_brokers(python, tmp_path, rabbitmq
             control("close_all_connections", "failover")
             assert delay() == "2"
             control("set_vm_memory_high_watermark", "0")
-            assert [delay() for _ in range(3)] == ["OperationalError"] * 3
+            assert [delay() for _ in range(2)] == ["OperationalError"] * 2
             control("set_vm_memory_high_watermark", "0.9")
-            assert delay() == "4"  # the first blocked task arrived once, and the others were never sent
+            length = next(filter(str.isdigit, (delay() for _ in range(20))))
+            assert length in ("3", "4")  # the blocked task at most once; the next was never sent
             os.killpg(broker.pid, signal.SIGSTOP)
             assert delay() == "OperationalError"
             os.killpg(broker.pid, signal.SIGCONT)
-            assert int(delay()) >= 5
+            assert int(delay()) > int(length)
