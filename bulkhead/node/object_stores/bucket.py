@@ -28,6 +28,7 @@ OPTIONS = (
     # Little memory, beside the host's services.
     *("--buffer-size=1M", "--s3-upload-concurrency=1", "--multi-thread-streams=0"),
 )
+_CLAIMS = ".bulkhead-claims/**"  # of bulkhead_storage.py. They vanish during a copy, which would fail it
 _SPLIT_FILES = f"*{SPLIT}/**"
 
 
@@ -66,7 +67,7 @@ class Bucket:
             if key == path_of(key) and (directory / key).is_file():
                 (directory / key).unlink()  # a directory needs its name now
         _remove_empty_directories(directory)
-        excluded = "\n".join([_SPLIT_FILES, *map(_pattern, split)]).encode()
+        excluded = "\n".join([_CLAIMS, _SPLIT_FILES, *map(_pattern, split)]).encode()
         try:
             # By default, rclone deletes nothing if one file has failed.
             self._run("sync", "--delete-before", "--exclude-from=-", self._remote, directory, input=excluded)
