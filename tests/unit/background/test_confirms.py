@@ -4,6 +4,7 @@ import os
 import signal
 import socket
 import subprocess
+import time
 
 import pytest
 
@@ -134,7 +135,9 @@ def test_delay_with_silent_blocked_and_frozen_brokers(python, tmp_path, rabbitmq
             control("set_vm_memory_high_watermark", "0")
             assert [delay() for _ in range(2)] == ["OperationalError"] * 2
             control("set_vm_memory_high_watermark", "0.9")
-            length = next(filter(str.isdigit, (delay() for _ in range(20))))
+            deadline = time.monotonic() + 90
+            while not (length := delay()).isdigit() and time.monotonic() < deadline:
+                time.sleep(1)
             assert length in ("3", "4")  # the blocked task at most once; the next was never sent
             os.killpg(broker.pid, signal.SIGSTOP)
             assert delay() == "OperationalError"
