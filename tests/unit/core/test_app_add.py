@@ -33,7 +33,7 @@ def test_added_application_passes_the_check_until_it_does_not_fit(tmp_path):
 
     code, output = bulkhead("app.add", str(FILES / "examples/hello"), "--domain", "hello.example")
     assert code == 0, output
-    assert "shop, pool web: 896 MB" in output
+    assert "shop, pool web: 1056 MB" in output  # a ceiling of 1824, less three minimums
     assert "brokers" in yaml.safe_load((production / "hosts.yml").read_text())["all"]["children"]
 
     file = production / "group_vars/all/applications.yml"
