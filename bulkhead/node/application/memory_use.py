@@ -102,15 +102,18 @@ def _measure(cgroup: Path) -> tuple[int, int, int]:
     """Megabytes that the kernel cannot reclaim, now and at the peak, and the number of OOM kills."""
     stat = _numbers((cgroup / "memory.stat").read_text())
     if "anon" in stat:
-        used, events, highest = stat["anon"] + stat["shmem"], "memory.events", "memory.peak"
+        used, events, bounds = stat["anon"] + stat["shmem"], "memory.events", ("memory.peak", "memory.max")
     else:
         used = stat["total_rss"] + stat["total_shmem"]
-        events, highest = "memory.oom_control", "memory.max_usage_in_bytes"
+        events, bounds = "memory.oom_control", ("memory.max_usage_in_bytes", "memory.limit_in_bytes")
     # A process's high-water mark shows a spike between two samples. Those of several need not coincide.
     pids = [pid for file in cgroup.rglob("cgroup.procs") for pid in _read(file).split()]
     processes = (_numbers(_read(_PROC / pid / "status")) for pid in pids)
     peak = used + 1024 * max((own.get("VmHWM", 0) - own.get("VmRSS", 0) for own in processes), default=0)
-    peak = max(used, min(peak, int(_read(cgroup / highest) or peak)))
+    # The sum is too high if other processes have grown since the spike.
+    for bound in (_read(cgroup / name).strip() for name in bounds):
+        if bound.isdecimal():
+            peak = max(used, min(peak, int(bound)))
     return used // _MEGABYTE, peak // _MEGABYTE, _numbers((cgroup / events).read_text())["oom_kill"]
 
 

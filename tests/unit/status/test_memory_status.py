@@ -76,3 +76,10 @@ def test_history_outlasts_the_unit_and_expires(start, monkeypatch):
 def test_instance_in_its_default_slice_is_a_notice(start):
     start(r"system-shop\x2dweb.slice", kills=0)
     assert codes(status({})) == ["memory_ceiling_pending"]
+
+
+def test_estimated_peak_does_not_exceed_the_limit(start):
+    cgroup = start(INSIDE, kills=0)
+    name = "memory.max" if (cgroup / "memory.peak").exists() else "memory.limit_in_bytes"
+    (cgroup / name).write_text(f"{350 * MB}\n")
+    assert status({}).memory[-1].peak_megabytes == 350
