@@ -197,11 +197,14 @@
     # lab/snapshot sets the variable.
     lab_default_image: >-
       {{ 'snapshot-' ~ lab_container if lookup('ansible.builtin.env', 'BULKHEAD_SNAPSHOT') else 'node' }}
+    # lab/boot needs a cgroup namespace. It is the default with cgroups version 2; with 1, later podmans refuse it.
+    lab_podman_version: "{{ lookup('ansible.builtin.pipe', 'podman --version').split() | last }}"
     # podman's arguments for a host that shares the machine's kernel, and for one that boots its own (docs/adr/0018). In
     # a container, systemd treats the arguments of PID 1 as the kernel command line.
     lab_kinds:
       shared: >-
-        {{ ['--systemd=always', '--cgroupns=private', '--cap-add=NET_ADMIN,NET_RAW,SYS_ADMIN,SYS_NICE']
+        {{ ['--systemd=always', '--pids-limit=32768', '--cap-add=NET_ADMIN,NET_RAW,SYS_ADMIN,SYS_NICE']
+           + (['--cgroupns=private'] if lab_podman_version is version('4.4', '<') else [])
            + (['--volume=' ~ lab_container ~ '.disk:/disk'] if lab_disk_megabytes is defined else [])
            + (['--sysctl'] | product(lab_sysctls | default([])) | map('join', '=') | list)
            + ['localhost/bulkhead-' ~ lab_image | default(lab_default_image) ~ ':latest']
