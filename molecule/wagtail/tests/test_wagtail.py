@@ -68,7 +68,7 @@ def published(reader):
         browser.wait_for(".focal-point-chooser img")
         assert browser.evaluate(f"{image}.decode().then(() => {image}.naturalWidth)") == 800
         rendition = browser.evaluate(f"{image}.src")
-        original = browser.evaluate("document.querySelector('a[href*=original_images]').href")
+        original = browser.evaluate("document.querySelector('a[href*=original]').href")
 
         browser.open(f"{SITE}/admin/pages/add/home/homepage/3/")
         submit(browser, "[name=action-publish]", title="News", slug="news")
@@ -127,11 +127,12 @@ def test_page_and_image_stay_up_without_a_host(reader, published, host):
     role = "primary" if healthy_status(reader)["database"]["leader"] == host else "standby"
     live = [address for name, address in ADDRESSES.items() if name != host]
     clients = {kind: client(reader, live, published[kind]) for kind in ("page", "image")}
+    full_size = client(reader, live, published["original"])
     run("podman", "kill", server(host))
     try:
         with visitors(f"{host} ({role}) is killed", clients) as visits:
             pass
-        assert download(reader, live[0], published["original"]) == (reader.home / "photo.jpg").read_bytes()
+        assert full_size() == ""
     finally:
         run("podman", "start", server(host))
     assert visits.failed(after=FAILING_SECONDS) == []

@@ -73,7 +73,7 @@ groups:
           summary: Garage on {{ $labels.host }} serves uploads without a quorum
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
-            After `garage-member serve-alone`, new uploads may have only one copy. Rebuild the other hosts, and converge.
+            After `garage-member serve-alone`, new uploads may have only one copy. Rebuild the others, and converge.
           runbook_url: docs/alerts.md#objectstorealone
 
       - alert: ObjectStoreWorkerFailing
