@@ -1,4 +1,4 @@
-"""Libraries and transactions in a Wagtail site. test_libraries.py runs these with each storage."""
+"""Libraries and transactions in a Wagtail site. test_image_libraries.py runs these with each storage."""
 
 # ruff: noqa: PT027 - that Python has only unittest
 
