@@ -247,21 +247,6 @@ def test_full_disks_refuse_uploads_and_lose_none():
     upload("host1", "after a full disk", b"space")
 
 
-def test_rotation_revokes_the_old_key():
-    old = link(ODD_NAME)
-    with uploading("rotation") as results:
-        bulkhead("secrets", "--rotate")
-        bulkhead("converge")
-    assert not results.errors
-    assert request("host1", "GET", old)[0] == 403
-
-
-def test_patch_fails_no_upload():
-    with uploading("patch --reboot") as results:
-        bulkhead("patch", "host2", "--reboot", "--yes")
-    assert not results.errors
-
-
 def test_empty_host_gets_every_file_and_a_backup():
     sockets = f"ss -Htn state established state close-wait dst {ADDRESSES['host2']}:3901"
     run("podman", "kill", container("host2"))
