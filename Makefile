@@ -56,6 +56,10 @@ infra: env ## Run tests/infra against the running lab
 prove: env image ## Test every documented promise once, or only PART=1, 2 or 3, or STEPS='hosts growth'
 	@scripts/prove $(if $(PART),--part $(PART)) $(STEPS)
 
+.PHONY: stale
+stale: ## Show which steps of `make prove` have passed with this source, and which are stale
+	@scripts/prove --stale
+
 .PHONY: soak
 soak: env image ## Test with many rounds and seeds, large sizes, and a virtual machine. Takes STEPS too
 	@scripts/prove --soak $(STEPS)

@@ -2,7 +2,6 @@
 # The layout of `bulkhead new --hosts`, with DNS failover. A fourth host, outside the inventory, serves DNS.
 scenario:
   name: dead_host
-  test_sequence: [create, prepare, converge, verify, destroy]
 ansible:
   playbooks:
     create: ../three_hosts/create.yml

@@ -191,6 +191,7 @@ def backup():
     take_backup()
 
 
+@pytest.mark.step(name="data")
 @pytest.mark.usefixtures("backup")
 def test_killed_restore_changes_no_data():
     target = f"{datetime.now(UTC):%F %T.%f} UTC"
@@ -207,6 +208,7 @@ def test_killed_restore_changes_no_data():
     bulkhead("db.restore", "--into", host, "--remove", "--yes")
 
 
+@pytest.mark.step(name="data")
 @pytest.mark.usefixtures("backup")
 def test_restoring_one_leaves_the_other_serving():
     get("blog", "/rows/1", "POST")
@@ -222,6 +224,7 @@ def test_restoring_one_leaves_the_other_serving():
     store("blog")  # its workers run again
 
 
+@pytest.mark.step(name="data")
 def test_staging_gets_a_copy_of_the_data():
     rows = set(get("shop", "/rows"))
     with writing("shop"):
@@ -235,6 +238,7 @@ def test_staging_gets_a_copy_of_the_data():
         bulkhead("undrain", host, "--app", "blog", "--yes")
 
 
+@pytest.mark.step(name="data")
 def test_both_survive_the_primary_host_and_it_catches_up():
     victim = status()["database"]["leader"]
     if victim == "host3":  # the only builder
@@ -257,6 +261,7 @@ def test_both_survive_the_primary_host_and_it_catches_up():
     assert on(victim, "cat /srv/shop/current/app/edition /srv/blog/current/app/edition").split() == ["0", "1"]
 
 
+@pytest.mark.step(name="upkeep")
 def test_rotation_loses_no_request():
     with writing("shop"), writing("blog"):
         bulkhead("secrets", "--rotate")
@@ -266,10 +271,12 @@ def test_rotation_loses_no_request():
     store("blog")
 
 
+@pytest.mark.step(name="upkeep")
 def test_second_converge_changes_nothing():
     assert re.search(r"Nothing to do|\b0 changed", bulkhead("converge"))
 
 
+@pytest.mark.step(name="upkeep")
 def test_patching_a_host_drains_both():
     healthy_status()
     with writing("shop"), writing("blog"):
@@ -277,6 +284,7 @@ def test_patching_a_host_drains_both():
     healthy_status()
 
 
+@pytest.mark.step(name="data")
 def test_recover_brings_both_back():
     keys = {name: store(name) for name in ("shop", "blog")}
     rows = {name: sorted(get(name, "/rows")) for name in keys}
@@ -296,6 +304,7 @@ def test_recover_brings_both_back():
         assert get(name, get(name, f"/stored/{key}")["url"]) == name
 
 
+@pytest.mark.step(name="upkeep")
 def test_removal_keeps_the_data_until_it_is_deleted():
     count, connections = len(get("blog", "/rows")), max_connections()
     bulkhead("app.delete", "blog", "--yes", exit_code=RefusedError.exit_code)

@@ -3,9 +3,12 @@
 import json
 import re
 
+import pytest
 from breaking import status, wait_until_healthy
 
 from tests.alert_faults import failing_view, full_disk, injected, late
+
+pytestmark = pytest.mark.step(name="deploys")
 
 
 def test_failing_view_and_full_disk_deliver_their_alerts(fab):

@@ -5,6 +5,7 @@ import time
 from threading import Thread
 from typing import Any
 
+import pytest
 from breaking import PACE, on_node, require_nothing_lost
 from test_failures import WRITES_WITHIN_SECONDS, Writer, repositories
 
@@ -13,6 +14,8 @@ from bulkhead.operations.commands.drills.load import Load, everything
 from bulkhead.status.outside import client_context
 from tests.bulk_load import leave_standbys_behind
 from tests.scenario import only_long, wait_until
+
+pytestmark = pytest.mark.step(name="failover")
 
 
 @only_long  # the scenario `three_hosts` kills the primary's host

@@ -17,6 +17,8 @@ from bulkhead.status.facts import probe_hosts
 from bulkhead.status.outside import client_context
 from tests.scenario import only_long, only_soak, wait_until
 
+pytestmark = pytest.mark.step(name="deploys")
+
 POOL = "web"
 BUSY_SECONDS = 60
 LONG_REQUEST = "/stream?seconds=2"

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
+import pytest
 from breaking import fail_back, on_node, ssh, status, wait_until_healthy
 from cryptography import x509
 
@@ -16,7 +17,7 @@ from tests.scenario import only_long, wait_until
 Fab = Callable[..., subprocess.CompletedProcess[str]]
 Endpoint = tuple[str, int]
 
-pytestmark = only_long
+pytestmark = [only_long, pytest.mark.step(name="upkeep")]
 PKI = "/etc/bulkhead/pki"
 # The TLS ports of each unit, and what makes it load a certificate. etcd and RabbitMQ notice it themselves.
 SERVICES = {

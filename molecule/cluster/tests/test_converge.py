@@ -9,7 +9,7 @@ from breaking import on_node, wait_until_healthy
 from tests.certificates import redated
 from tests.scenario import only_long
 
-pytestmark = only_long
+pytestmark = [only_long, pytest.mark.step(name="upkeep")]
 CERTIFICATE = "/etc/bulkhead/pki/node.crt"
 PSQL = "sudo -u postgres psql -XAt"
 

@@ -14,6 +14,8 @@ from bulkhead.config.inventory import load as load_inventory
 from bulkhead.operations.commands.drills.load import WRITE, Client, Load, everything
 from tests.scenario import CONVERGE_SECONDS, only_long
 
+pytestmark = pytest.mark.step(name="upkeep")
+
 SECRETS_FILE = Path(os.environ["BULKHEAD_STATE"]) / "inventory/group_vars/all/secrets.yml"
 MONITORED = {
     "haproxy_stats_password": ("lb1", "8404/metrics"),

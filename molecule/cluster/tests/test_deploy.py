@@ -187,6 +187,7 @@ def load(inventory: Inventory, token: str) -> Iterator[Load]:
 # --- a good release -----------------------------------------------------------------------------------------
 
 
+@pytest.mark.step(name="deploys")
 @only_long  # the scenario `three_hosts` deploys and rolls back under load
 def test_deploy_rollback_and_deploy_again_lose_nothing(
     cluster: Cluster, token: str, forge: Forge, alice: Person
@@ -233,6 +234,7 @@ PLACES = {
 }
 
 
+@pytest.mark.step(name="interruptions")
 @only_long  # unit tests resume every step
 def test_deploy_resumes_after_being_killed_at_each_step(cluster: Cluster, load: Load) -> None:
     """Kills each resumed deploy again at the next step."""
@@ -252,6 +254,7 @@ def test_deploy_resumes_after_being_killed_at_each_step(cluster: Cluster, load: 
     cluster.second = after  # the next tests alternate between two releases that every host has
 
 
+@pytest.mark.step(name="interruptions")
 @only_long
 @pytest.mark.usefixtures("requests_only")
 @pytest.mark.parametrize("place", shortened(PLACES, ("sending", "a worker switches", "drained"), only_soak))
@@ -315,6 +318,7 @@ def drained_on(cluster: Cluster, server: str, balancers: Sequence[str] = ()) -> 
 # --- one server, two operators ------------------------------------------------------------------------------
 
 
+@pytest.mark.step(name="deploys")
 @only_long  # clusters with one server are small
 @pytest.mark.usefixtures("requests_only")
 def test_deploy_to_a_single_server_loses_no_request(cluster: Cluster, load: Load) -> None:
@@ -342,6 +346,7 @@ def test_deploy_to_a_single_server_loses_no_request(cluster: Cluster, load: Load
     cluster.require_healthy(after)
 
 
+@pytest.mark.step(name="interruptions")
 @only_long  # unit tests have the lock and Ctrl-C
 @pytest.mark.usefixtures("requests_only")
 def test_concurrent_deploy_is_refused_and_ctrl_c_cancels(cluster: Cluster, load: Load) -> None:
@@ -374,6 +379,7 @@ def deploying(cluster: Cluster, release: str, pattern: str) -> Iterator[Running]
         yield running
 
 
+@pytest.mark.step(name="deploys")
 @only_long
 @pytest.mark.usefixtures("requests_only")
 def test_deploy_survives_load_balancer_reloads_restarts_and_a_crash(
@@ -410,6 +416,7 @@ def test_deploy_survives_load_balancer_reloads_restarts_and_a_crash(
         )
 
 
+@pytest.mark.step(name="deploys")
 @only_long
 @pytest.mark.usefixtures("requests_only")
 def test_drain_survives_load_balancer_reloads_restarts_and_a_crash(cluster: Cluster, nodes: Nodes) -> None:
@@ -430,6 +437,7 @@ def test_drain_survives_load_balancer_reloads_restarts_and_a_crash(cluster: Clus
     wait_until(lambda: not any(drained_on(cluster, drained).values()), WELL_SECONDS, "no mark is left")
 
 
+@pytest.mark.step(name="interruptions")
 @only_long  # a bad release tests the same rollback
 @pytest.mark.usefixtures("requests_only")
 def test_deploy_rolls_back_when_an_app_server_dies_during_a_batch(
@@ -474,6 +482,7 @@ def flaw_on_nodes(flaw: str, cluster: Cluster) -> Iterator[None]:
             on_node(host, f"sudo rm -f {made_releases.FLAW_FILE}")
 
 
+@pytest.mark.step(name="deploys")
 @pytest.mark.usefixtures("requests_only")
 @pytest.mark.parametrize("flaw", shortened((*UNSEEN, *SEEN), ("answers 500",)))
 def test_bad_release_is_rolled_back_automatically(flaw: str, cluster: Cluster, load: Load) -> None:

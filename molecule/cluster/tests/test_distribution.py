@@ -4,6 +4,8 @@ import os
 import time
 from pathlib import Path
 
+import pytest
+
 from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.lock import locked
 from bulkhead.config.inventory import Host, Inventory
@@ -11,6 +13,8 @@ from bulkhead.config.tiers import ARCHIVE_PORT
 from bulkhead.operations.releases.store.distribution import Distribution, Payload
 from bulkhead.operations.releases.store.local import file_digest
 from tests.scenario import only_long, wait_until
+
+pytestmark = pytest.mark.step(name="deploys")
 
 BYTES = 1_000_000_000
 TARGET = "/var/tmp/distribution-test"

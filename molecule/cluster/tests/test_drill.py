@@ -15,6 +15,8 @@ from bulkhead.config.places import project
 from bulkhead.operations.commands.drills.faults import FAULTS
 from tests.scenario import only_long, wait_until
 
+pytestmark = pytest.mark.step(name="failover")
+
 SECONDS = 4
 DRAIN = "--drain-deadline=2"  # database sessions never close by themselves
 # A dead controller's lock expires with its lease. test_lock waits for a lease of full length.

@@ -35,6 +35,8 @@ from bulkhead.status.outside import client_context, public_name
 from tests.flood import flood
 from tests.scenario import SOAK, only_long, only_soak, shortened, stays, wait_until
 
+pytestmark = pytest.mark.step(name="failover")
+
 # Longer than the load's longest response, and shorter than the lifetime of HAProxy's old workers.
 DEADLINE = 40
 SHORT_DEADLINE = 12

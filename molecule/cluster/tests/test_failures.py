@@ -18,6 +18,8 @@ from bulkhead.operations.commands.drills.load import Load, everything
 from bulkhead.status.outside import client_context
 from tests.scenario import only_long, only_soak, shortened, wait_until
 
+pytestmark = pytest.mark.step(name="failover")
+
 # The recovery time promised to users of the cluster.
 ANSWERS_WITHIN_SECONDS = 10
 WRITES_WITHIN_SECONDS = 35

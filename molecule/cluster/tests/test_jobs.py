@@ -19,6 +19,8 @@ from breaking import PASSWORD, on_node
 from bulkhead.status.outside import client_context
 from tests.scenario import only_soak, wait_until
 
+pytestmark = pytest.mark.step(name="upkeep")
+
 JOBS_DONE_SECONDS = 120
 LEASE_SECONDS = 60
 # A request waits at most 3 s if no broker accepts its message (see the scenario `celery`). This limit allows

@@ -16,6 +16,8 @@ from bulkhead.config.places import project
 from bulkhead.errors import Error, RefusedError
 from tests.scenario import only_long, wait_until
 
+pytestmark = pytest.mark.step(name="interruptions")
+
 
 def reports(operation: str, status: str) -> bool:
     findings = json.loads(status)["findings"]

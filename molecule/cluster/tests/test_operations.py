@@ -11,6 +11,8 @@ from breaking import SSH_CONFIG, on_node, wait_until_healthy
 
 from tests.scenario import only_long, wait_until
 
+pytestmark = pytest.mark.step(name="upkeep")
+
 RELEASE = "sudo /usr/local/lib/bulkhead/release"
 DONE_SECONDS = 240
 

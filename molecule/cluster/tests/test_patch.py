@@ -29,6 +29,8 @@ from bulkhead.status.outside import client_context
 from tests.packages import NEEDS_REBOOT, PACKAGE, SERVICE, offer_upgrade
 from tests.scenario import only_long, only_soak, shortened, wait_until
 
+pytestmark = pytest.mark.step(name="interruptions")
+
 BATCH = 20  # jobs
 PATCH_SECONDS = 3600
 OPTIONS = ("--yes", f"--drain-deadline={ANSWER_SECONDS}")

@@ -1,7 +1,7 @@
 """Knot behind a caching resolver, and clients that find the site through them. Run it to start both."""
 
 import base64
-import os
+import hashlib
 import random
 from typing import Any
 
@@ -70,7 +70,8 @@ class DnsSite(Site):
 
 
 if __name__ == "__main__":
-    secret = base64.b64encode(os.urandom(32)).decode()
+    # Derived from the lab's key, so that the hosts of a snapshot can use a new name server.
+    secret = base64.b64encode(hashlib.sha256((STATE / "ssh_key").read_bytes()).digest()).decode()
     addresses = [FOREIGN, *(address for pair in RECORDS.values() for address in pair)]
     records = "\n".join(
         f"journal {TTL} {'AAAA' if ':' in address else 'A'} {address}" for address in addresses

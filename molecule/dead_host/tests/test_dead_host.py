@@ -158,6 +158,7 @@ def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str)
     assert visits.failed(after=FAILOVER_SECONDS) == []
 
 
+@pytest.mark.step(name="recovery")
 def test_changed_settings_keep_the_host_out_until_a_converge() -> None:
     setting = f"ADDED_{time.time():.0f}"
     with down("host3"):
@@ -178,6 +179,7 @@ def test_changed_settings_keep_the_host_out_until_a_converge() -> None:
     wait_until_healed()
 
 
+@pytest.mark.step(name="recovery")
 def test_missed_rollback_and_a_cold_start() -> None:
     rolled_back = release_of("host1")
     with down("host1"):
@@ -212,6 +214,7 @@ def test_missed_rollback_and_a_cold_start() -> None:
     assert min(log_times("host1", tick, started)) > switched
 
 
+@pytest.mark.step(name="recovery")
 def test_backup_and_restore_without_a_repository_host() -> None:
     site, address = Site(inventory.load()), RECORDS["host2"][0]
     kept, undone = int(time.time()), int(time.time()) + 1
@@ -238,6 +241,7 @@ def test_backup_and_restore_without_a_repository_host() -> None:
     assert on("host1", has_undone) == "0"
 
 
+@pytest.mark.step(name="recovery")
 def test_reboot_fails_no_client_that_respects_the_ttl(load: Load) -> None:
     with load.counted("patch host2 --reboot") as counts:
         bulkhead("patch", "host2", "--reboot", "--yes")
@@ -245,6 +249,7 @@ def test_reboot_fails_no_client_that_respects_the_ttl(load: Load) -> None:
     assert not counts.failed
 
 
+@pytest.mark.step(name="recovery")
 def test_host_that_missed_a_deploy_is_replaced() -> None:
     destroy("host3")
     wait_for_writes("host1")

@@ -70,6 +70,7 @@ def test_unsafe_removals_and_dry_runs_change_nothing() -> None:
     assert not findings()
 
 
+@pytest.mark.step(name="replacements")
 def test_dead_host_of_every_tier_is_replaced(load: Load) -> None:
     dead = ("lb1", "app1", primary(), "builder1", "nfs1")
     names = ",".join(dead)
@@ -133,6 +134,7 @@ def test_live_primary_moves_to_another_host(load: Load) -> None:
     assert not counts.failed
 
 
+@pytest.mark.step(name="quorums")
 def test_dead_member_that_left_the_inventory_is_reported_and_removed(load: Load) -> None:
     old = standby()
     with load.counted(f"crash of {old}"):
@@ -161,6 +163,7 @@ def test_hosts_of_several_tiers_are_patched(load: Load) -> None:
     assert not counts.failed
 
 
+@pytest.mark.step(name="replacements")
 def test_cloud_replace_drains_and_joins(load: Load, monkeypatch: pytest.MonkeyPatch) -> None:
     """The lab's containers stand in for the provider's machines."""
     provider = Mock(spec=Provider, **{"replacement.return_value": Plan([])})
@@ -175,6 +178,7 @@ def test_cloud_replace_drains_and_joins(load: Load, monkeypatch: pytest.MonkeyPa
     assert not counts.failed
 
 
+@pytest.mark.step(name="quorums")
 def test_quorums_grow_to_five_and_shrink_to_three(load: Load) -> None:
     add_to_inventory("db6", "198.18.39.46", DATA_TIERS)
     add_to_inventory("db7", "198.18.39.47", DATA_TIERS)

@@ -40,7 +40,7 @@ PIXELS = """[...document.querySelectorAll("section:not(.wide)")].map(({plot}) =>
     return data.filter((_, at) => at % 4 === 0 && matches(at)).length;
 })"""
 
-pytestmark = pytest.mark.usefixtures("chromium", "drill")
+pytestmark = [pytest.mark.usefixtures("chromium", "drill"), pytest.mark.step(name="faults")]
 
 
 @pytest.fixture(scope="module")

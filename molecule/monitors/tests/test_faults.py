@@ -140,6 +140,7 @@ def is_firing(labels: Mapping[str, str]) -> bool:
     return labels["alertstate"] == "firing" and labels.get("code", "") not in ("", "disk_space_low")
 
 
+@pytest.mark.step(name="upkeep")
 def test_deploy_and_patch_deliver_nothing(load: Load) -> None:
     wait_until_clear(is_firing)
     webhook = Webhook()
@@ -161,6 +162,7 @@ def test_deploy_and_patch_deliver_nothing(load: Load) -> None:
     assert {labels["host"] for labels in counting} == set(BALANCERS)
 
 
+@pytest.mark.step(name="faults")
 @pytest.mark.usefixtures("recovery")
 def test_faults_of_every_tier_deliver_their_alerts() -> None:
     primary, standby, other = primary_and_standbys()
@@ -215,6 +217,7 @@ def controller_that_dies() -> Iterator[None]:
             keeper.join()
 
 
+@pytest.mark.step(name="faults")
 @pytest.mark.usefixtures("recovery")
 def test_outages_are_delivered_during_an_operation_and_warnings_after_it() -> None:
     primary, *standbys = primary_and_standbys()
@@ -248,6 +251,7 @@ def test_outages_are_delivered_during_an_operation_and_warnings_after_it() -> No
     assert late(results) == []
 
 
+@pytest.mark.step(name="faults")
 def test_heartbeat_stops_with_prometheus(webhook: Webhook) -> None:
     def silent_seconds() -> float:
         return time.time() - webhook.heartbeats()[-1]

@@ -15,6 +15,8 @@ from tests.alert_faults import assert_collectors_work
 from tests.lab_operator import INVENTORY, STATE, bulkhead, healthy_status, on
 from tests.scenario import wait_until
 
+pytestmark = pytest.mark.step(name="upkeep")
+
 SECRETS = STATE / "inventory/group_vars/all/secrets.yml"
 RUNNING = "pgrep --list-full --uid prometheus | grep -o '/usr/bin/prometheus[a-z-]*' | sort"
 
