@@ -1,8 +1,9 @@
-"""Reads, writes and jobs through the public virtual IPs, and a count of those that fail or get lost."""
+"""Reads, writes, jobs and uploads through the public addresses. Counts those that fail or get lost."""
 
 from __future__ import annotations
 
 import itertools
+import math
 import threading
 import time
 from collections.abc import Iterator
@@ -15,9 +16,10 @@ from tests.scenario import wait_until
 from tests.sequence.site import Site
 
 PAUSE_SECONDS = 0.5
+UPLOAD_PAUSE_SECONDS = 3
 RECOVERY_SECONDS = 300
 RUNNING_SECONDS = 5  # a job that was sent this close to a crash may have been running
-PATHS = {"reads": "/", "rows": "/rows/{}", "jobs": "/jobs/{}"}
+PATHS = {"reads": "/", "rows": "/rows/{}", "jobs": "/jobs/{}", "uploads": "/files/{}"}
 
 
 @dataclass(frozen=True)
@@ -44,19 +46,24 @@ class Counts:
     jobs: int = 0  # confirmed
     lost_jobs: int = 0
     interrupted_jobs: int = 0
+    uploads: int = 0
+    lost_uploads: int = 0
 
     def __str__(self) -> str:
         failures = "".join(f"\n  {request}" for request in self.failed[:20])
         return (
-            f"{len(self.failed)} of {self.requests} requests failed, {self.lost_rows} of {self.rows} rows "
-            f"and {self.lost_jobs} of {self.jobs} jobs were lost; "
-            f"{self.interrupted_jobs} running jobs were interrupted.{failures}"
+            f"{len(self.failed)} of {self.requests} requests failed; {self.lost_rows} of {self.rows} rows, "
+            f"{self.lost_jobs} of {self.jobs} jobs and {self.lost_uploads} of {self.uploads} uploads "
+            f"were lost; {self.interrupted_jobs} running jobs were interrupted.{failures}"
         )
 
 
 class Load:
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, pause_seconds: float = PAUSE_SECONDS) -> None:
         self._site = site
+        self._pauses = dict.fromkeys(("reads", "rows", "jobs"), pause_seconds)
+        if site.has_uploads:
+            self._pauses["uploads"] = UPLOAD_PAUSE_SECONDS
         self._requests: list[Request] = []
         self._crashed_at = 0.0
 
@@ -68,7 +75,7 @@ class Load:
     def running(self) -> Iterator[Load]:
         stop = threading.Event()
         with ThreadPoolExecutor(len(PATHS)) as pool:
-            clients = [pool.submit(self._send, kind, stop) for kind in PATHS]
+            clients = [pool.submit(self._send, kind, stop) for kind in self._pauses]
             try:
                 yield self
             finally:
@@ -83,24 +90,32 @@ class Load:
             method = "GET" if kind == "reads" else "POST"
             _, failure = self._site.attempt(method, PATHS[kind].format(number), address)
             self._requests.append(Request(kind, number, sent, failure))
-            if stop.wait(PAUSE_SECONDS):
+            if stop.wait(self._pauses[kind]):
                 return
 
+    def _has_file(self, number: int) -> bool:
+        """Tries every address, because a host may be dead."""
+        path = PATHS["uploads"].format(number)
+        return any(
+            self._site.request("GET", path, address) == {"intact": True} for address in self._site.addresses
+        )
+
     def wait_until_steady(self) -> None:
-        """Waits until ten requests of every kind have succeeded in a row, from now on."""
+        """Waits until the requests of every kind have succeeded for five seconds, from now on."""
         started = time.time()
 
         def is_steady(kind: str) -> bool:
             recent = [
                 request for request in self._requests if request.kind == kind and request.sent > started
             ]
-            return len(recent) >= 10 and all(request.succeeded for request in recent[-10:])
+            count = math.ceil(5 / self._pauses[kind])
+            return len(recent) >= count and all(request.succeeded for request in recent[-count:])
 
-        wait_until(lambda: all(map(is_steady, PATHS)), RECOVERY_SECONDS, "the site serves again")
+        wait_until(lambda: all(map(is_steady, self._pauses)), RECOVERY_SECONDS, "the site serves again")
 
     @contextmanager
     def counted(self, title: str) -> Iterator[Counts]:
-        """Counts the requests sent during the block. Fails if any acknowledged row or job so far is lost."""
+        """Counts the requests sent during the block. Fails if anything acknowledged so far is lost."""
         counts, started = Counts(), time.time()
         yield counts
         seconds = time.time() - started
@@ -127,11 +142,16 @@ class Load:
         requests = [request for request in everything if request.sent >= started]
         counts.requests = len(requests)
         counts.failed = [request for request in requests if not request.succeeded]
-        counts.rows, counts.jobs = (
+        counts.rows, counts.jobs, counts.uploads = (
             sum(request.kind == kind and request.succeeded for request in requests)
-            for kind in ("rows", "jobs")
+            for kind in ("rows", "jobs", "uploads")
         )
         counts.lost_rows, counts.lost_jobs = len(expected["rows"] - stored), len(expected["jobs"] - stored)
         counts.interrupted_jobs = len(running - stored)
+        counts.lost_uploads = sum(
+            not self._has_file(request.number)
+            for request in everything
+            if request.kind == "uploads" and request.succeeded
+        )
         print(f"\n{title} ({seconds:.0f} s): {counts}")
-        assert (counts.lost_rows, counts.lost_jobs) == (0, 0), f"{title}: {counts}"
+        assert (counts.lost_rows, counts.lost_jobs, counts.lost_uploads) == (0, 0, 0), f"{title}: {counts}"

@@ -12,4 +12,4 @@
         dest: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}/shop/"
         mode: "0644"
         directory_mode: "0755"
-      loop: [../sequence/files/journal/, files/, ../../examples/hello/bulkhead_storage.py]
+      loop: [../sequence/files/journal/, files/, ../../tests/ordinary/files/numbered_files.py]

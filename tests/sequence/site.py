@@ -28,6 +28,7 @@ class Site:
 
     def __init__(self, inventory: Inventory) -> None:
         self.addresses = inventory.public_addresses
+        self.has_uploads = bool(inventory.hosts("object_stores"))
         self._name = inventory.variables["public_names"][0]
         self._headers = {
             "Host": self._name,

@@ -1,12 +1,13 @@
 import sys
 
+import numbered_files
 from django.core.cache import cache
 from django.core.files.base import ContentFile
 from django.core.files.storage import default_storage
 from django.db import connection
 from django.http import JsonResponse
 from django.urls import include, path
-from service_tasks import NAME, remember
+from service_tasks import NAME, record, remember
 
 
 def store(_request, key):
@@ -20,6 +21,11 @@ def stored(_request, key):
     return JsonResponse({"cached": cache.get(key), "url": url, "python": sys.version_info.minor})
 
 
+def enqueue(_request, number):
+    record.delay(number)
+    return JsonResponse({"confirmed": number})
+
+
 def slow(_request):
     connection.cursor().execute("SELECT pg_sleep(5)")
     return JsonResponse({})
@@ -28,6 +34,8 @@ def slow(_request):
 urlpatterns = [
     path("store/<key>", store),
     path("stored/<key>", stored),
+    path("jobs/<int:number>", enqueue),
+    path("files/<int:number>", numbered_files.file),
     path("slow", slow),
     path("", include("journal.urls")),
 ]

@@ -4,7 +4,6 @@ import contextlib
 import json
 import re
 import shutil
-import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
@@ -12,13 +11,16 @@ from datetime import UTC, datetime
 import pytest
 
 from bulkhead.config.inventory import load
-from bulkhead.errors import RefusedError, RolledBackError
+from bulkhead.errors import FailedError, RefusedError, RolledBackError
+from bulkhead.operations.skeleton.machine import STARTED
 from bulkhead.projects.applications.yaml_file import YamlFile
 from tests import lab_operator
+from tests.alert_faults import assert_series_exist
 from tests.health_checked_site import HealthCheckedSite
 from tests.lab_operator import STATE, bulkhead, container, on, run, status, take_backup
+from tests.load import Load
 from tests.scenario import wait_until
-from tests.sequence.model import Model
+from tests.sequence.site import PATIENT_SECONDS
 
 HOSTS = ("host1", "host2", "host3")
 ENTRIES = STATE / "inventory/group_vars/all/applications.yml"
@@ -42,16 +44,15 @@ def get(name, path, method="GET"):
 
 
 @contextlib.contextmanager
-def writing(name, *, outage_seconds=0):
-    """Inserts rows during the block. None is lost, and requests fail only within the outage."""
-    model = Model(frozenset(get(name, "/rows")))
-    with site(name).checking() as client, client.write_load(model.writes):
-        wait_until(lambda: len(model.writes) > 1, 60, f"{name} takes writes")
-        yield
-    failed = [write.sent for write in model.writes if not write.is_acknowledged]
-    print(f"\n{name}: {len(failed)} of {len(model.writes)} writes failed")
-    assert not failed or failed[-1] - failed[0] < outage_seconds, list(map(time.ctime, failed))
-    assert not model.violations(get(name, "/rows"), time.time(), time.time())
+def under_load(name, *, outage_seconds=0):
+    """No row, job or upload is lost during the block, and requests fail only within the outage."""
+    with site(name).checking() as client, Load(client, pause_seconds=1).running() as users:
+        client.response_seconds = PATIENT_SECONDS
+        users.wait_until_steady()
+        with users.counted(name) as counts:
+            yield
+    failed = [request.sent for request in counts.failed]
+    assert not failed or max(failed) - min(failed) < outage_seconds, str(counts)
 
 
 def store(name):
@@ -72,18 +73,25 @@ def edit(text, *path):
     ENTRIES.write_text(entries.text)
 
 
-def test_adding_an_application_loses_no_request():
-    if not ENTRIES.exists():
-        bulkhead("app.add", "shop", "--name", "blog", "--domain", "blog.example")
+@pytest.fixture(scope="module", autouse=True)
+def blog():
+    """Adds it under load, unless the hosts are from a snapshot that has it."""
+    healthy_status()
+    if ENTRIES.exists():
+        return
+    bulkhead("app.add", "shop", "--name", "blog", "--domain", "blog.example")
     shutil.copytree(STATE / "shop", STATE / "blog", dirs_exist_ok=True)
     edit(f"source: {STATE / 'blog'}", "application", "source")
     edit('python: "3.12"', "application", "python")
     edit("pooling: transaction", "application", "pooling")
     assert "/srv/blog" in bulkhead("converge", "--dry-run")
     assert on("host1", "find /etc /srv -name '*blog*'") == ""
-    with writing("shop"):
+    with under_load("shop"):
         bulkhead("converge")
         bulkhead("deploy", "--app", "blog", "--yes")
+
+
+def test_added_application_has_its_own_python_and_database():
     assert list(healthy_status()["applications"]) == ["shop", "blog"]
     assert [get(name, "/stored/none")["python"] for name in ("shop", "blog")] == [13, 12]
     assert get("blog", "/rows") == []
@@ -141,13 +149,14 @@ def test_metrics_and_logs_name_the_application():
     metrics = on("host1", "cat /var/lib/prometheus/node-exporter/bulkhead-metrics-blog.prom")
     assert 'bulkhead_pool_min_healthy{pool="blog.web",application="blog"} 1' in metrics
     assert not [line for line in metrics.splitlines() if "collector_up{" in line and line.endswith(" 0")]
+    assert_series_exist("applications")
     logs = bulkhead("logs", "--app", "blog", "--lines", "1000")
     assert "blog-web" in logs
     assert "shop-web" not in logs
 
 
 def test_maintenance_mode_closes_one_site():
-    with writing("shop"):
+    with under_load("shop"):
         bulkhead("maintenance.on", "--app", "blog", "--yes")
         client = site("blog")
         assert client.attempt("GET", "/", "")[1].startswith("503")
@@ -170,7 +179,7 @@ def test_bad_release_of_one_is_rolled_back():
     views = STATE / "blog/journal/views.py"
     views.write_text(views.read_text().replace("Row.objects.create(number=number)", "raise RuntimeError"))
     try:
-        with writing("shop"), writing("blog", outage_seconds=300):
+        with under_load("shop"), under_load("blog", outage_seconds=300):
             bulkhead("deploy", "--app", "blog", "--yes", exit_code=RolledBackError.exit_code)
     finally:
         shutil.copy(STATE / "shop/journal/views.py", views)
@@ -179,7 +188,7 @@ def test_bad_release_of_one_is_rolled_back():
 
 def test_saturating_one_fails_no_request_of_the_other():
     client = site("blog")
-    with writing("shop"), ThreadPoolExecutor(100) as pool:
+    with under_load("shop"), ThreadPoolExecutor(100) as pool:
         problems = [
             problem for _, problem in pool.map(lambda _: client.attempt("GET", "/slow", ""), range(200))
         ]
@@ -196,7 +205,7 @@ def backup():
 def test_killed_restore_changes_no_data():
     target = f"{datetime.now(UTC):%F %T.%f} UTC"
     get("blog", "/rows/4", "POST")
-    with writing("shop"):
+    with under_load("shop"):
         lab_operator.killed(
             *("db.restore", "--app", "blog", "--to", target, "--yes"),
             when=lambda: "into a new database" in lab_operator.LOG.read_text(),
@@ -216,7 +225,7 @@ def test_restoring_one_leaves_the_other_serving():
     get("blog", "/rows/2", "POST")
     keys = {name: store(name) for name in ("shop", "blog")}
     restore = ("db.restore", "--to", f"{target:%F %T.%f} UTC")
-    with writing("shop"):
+    with under_load("shop"):
         bulkhead(*restore, "--app", "blog", "--yes")
         assert "every application: shop, blog" in bulkhead(*restore, "--all-apps", "--dry-run")
     assert sorted(get("blog", "/rows")) == sorted(rows)
@@ -227,7 +236,7 @@ def test_restoring_one_leaves_the_other_serving():
 @pytest.mark.step(name="data")
 def test_staging_gets_a_copy_of_the_data():
     rows = set(get("shop", "/rows"))
-    with writing("shop"):
+    with under_load("shop"):
         bulkhead("db.copy", "--app", "blog", "--from", "shop", "--yes")
     assert rows <= set(get("blog", "/rows"))
     bulkhead("drain", "host1", "--yes")
@@ -244,7 +253,10 @@ def test_both_survive_the_primary_host_and_it_catches_up():
     if victim == "host3":  # the only builder
         bulkhead("db.switchover", "--yes")
         victim = status()["database"]["leader"]
-    with writing("shop", outage_seconds=FAILOVER_SECONDS), writing("blog", outage_seconds=FAILOVER_SECONDS):
+    with (
+        under_load("shop", outage_seconds=FAILOVER_SECONDS),
+        under_load("blog", outage_seconds=FAILOVER_SECONDS),
+    ):
         run("podman", "kill", container(victim))
         wait_until(
             lambda: status()["database"]["leader"] not in (victim, None), 120, "failover", poll_seconds=3
@@ -253,7 +265,7 @@ def test_both_survive_the_primary_host_and_it_catches_up():
         bulkhead("deploy", "--app", "blog", "--bake", "0", "--skip", victim, "--yes")
     target = datetime.now(UTC)
     get("blog", "/rows/3", "POST")
-    with writing("shop"):
+    with under_load("shop"):
         bulkhead("db.restore", "--app", "blog", "--to", f"{target:%F %T.%f} UTC", "--yes")
     assert 3 not in get("blog", "/rows")
     lab_operator.create_machines()
@@ -262,12 +274,21 @@ def test_both_survive_the_primary_host_and_it_catches_up():
 
 
 @pytest.mark.step(name="upkeep")
-def test_rotation_loses_no_request():
-    with writing("shop"), writing("blog"):
+def test_rotation_loses_no_request_and_waits_for_a_command_with_the_old_login():
+    def logins():
+        query = "SELECT rolname FROM pg_roles WHERE rolcanlogin AND rolname ~ '^(shop|blog)'"
+        return set(on("host1", f'sudo -iu postgres psql -Atc "{query}"').split())
+
+    signed_url = get("shop", f"/stored/{store('shop')}")["url"]
+    on("host2", "systemd-run --unit=long-command /usr/local/lib/bulkhead/release run sleep 3600")
+    with under_load("shop"), under_load("blog"):
         bulkhead("secrets", "--rotate")
+        assert "long-command.service" in bulkhead("converge", exit_code=FailedError.exit_code)
+        assert {"shop", "shop_2"} <= logins()
+        on("host2", "systemctl stop long-command")
         bulkhead("converge")
-    query = "SELECT rolname FROM pg_roles WHERE rolcanlogin AND rolname ~ '^(shop|blog)' ORDER BY 1"
-    assert on("host1", f'sudo -iu postgres psql -Atc "{query}"').split() == ["blog_2", "shop_2"]
+    assert logins() == {"blog_2", "shop_2"}
+    assert site("shop").attempt("GET", signed_url, "")[1].startswith("403")
     store("blog")
 
 
@@ -277,11 +298,13 @@ def test_second_converge_changes_nothing():
 
 
 @pytest.mark.step(name="upkeep")
-def test_patching_a_host_drains_both():
+def test_rebooting_every_host_loses_no_request():
     healthy_status()
-    with writing("shop"), writing("blog"):
-        bulkhead("patch", "host2", "--reboot", "--yes")
+    boots = {host: on(host, STARTED) for host in HOSTS}
+    with under_load("shop"), under_load("blog"):
+        bulkhead("patch", "--reboot", "--yes")
     healthy_status()
+    assert [host for host in HOSTS if on(host, STARTED) == boots[host]] == []
 
 
 @pytest.mark.step(name="data")
@@ -308,7 +331,7 @@ def test_recover_brings_both_back():
 def test_removal_keeps_the_data_until_it_is_deleted():
     count, connections = len(get("blog", "/rows")), max_connections()
     bulkhead("app.delete", "blog", "--yes", exit_code=RefusedError.exit_code)
-    with writing("shop"):
+    with under_load("shop"):
         bulkhead("app.remove", "blog", "--yes")
         assert max_connections() < connections
         for host in HOSTS:

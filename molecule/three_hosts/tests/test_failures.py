@@ -1,13 +1,10 @@
-"""Three hosts without virtual IPs survive a deploy, a patch and the loss of any one of them."""
+"""Three hosts without virtual IPs survive a deploy and the loss of any one of them."""
 
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
 from bulkhead.config import inventory
 from bulkhead.errors import RefusedError
-from bulkhead.operations.skeleton.machine import STARTED
 from tests.health_checked_site import health
 from tests.lab_operator import STATE, bulkhead, container, findings, healthy_status, on, run, status
 from tests.load import Load
@@ -93,12 +90,11 @@ def test_drain_fails_only_the_health_url() -> None:
 
 
 @only_long
-@pytest.mark.parametrize("command", ["lb.restart", "patch --reboot"])
-def test_maintenance_fails_no_request(load: Load, command: str) -> None:
-    identity = STARTED if "reboot" in command else "systemctl show --property=MainPID haproxy"
+def test_load_balancer_restart_fails_no_request(load: Load) -> None:
+    identity = "systemctl show --property=MainPID haproxy"
     before = {host: on(host, identity) for host in HOSTS}
-    with load.counted(command) as counts:
-        bulkhead(*command.split(), "--yes")
+    with load.counted("lb.restart") as counts:
+        bulkhead("lb.restart", "--yes")
     healthy_status()
     assert not [host for host in HOSTS if on(host, identity) == before[host]]
     assert not counts.failed

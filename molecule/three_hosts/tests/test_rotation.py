@@ -56,16 +56,3 @@ def test_converge_completes_a_rotation_that_lost_the_builder(request) -> None:
     assert not counts.failed
     assert configured_logins() == valid_logins() != old
     assert " 0 changed on 3 hosts" in bulkhead("converge", "--full")
-
-
-def test_command_that_runs_with_the_old_login_keeps_it_valid() -> None:
-    old = configured_logins()
-    on("host2", "systemd-run --unit=long-command /usr/local/lib/bulkhead/release run sleep 3600")
-    try:
-        bulkhead("secrets", "--rotate")
-        assert "long-command.service" in bulkhead("converge", exit_code=FailedError.exit_code)
-        assert old < valid_logins()
-    finally:
-        on("host2", "systemctl stop long-command")
-    bulkhead("converge")
-    assert configured_logins() == valid_logins() != old

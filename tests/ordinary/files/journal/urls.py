@@ -1,3 +1,4 @@
+import numbered_files
 from django.contrib import admin
 from django.contrib.auth.views import LoginView
 from django.urls import path
@@ -11,4 +12,5 @@ urlpatterns = [
     path("rows", views.rows),
     path("rows/<int:number>", views.insert),
     path("jobs/<int:number>", views.enqueue),
+    path("files/<int:number>", numbered_files.file),
 ]
