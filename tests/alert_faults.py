@@ -24,8 +24,17 @@ POLL_SECONDS = 3
 # PoolErrors looks back 5 min.
 CLEAR_SECONDS = 420
 FAILING_REQUESTS = 25  # through each public address
-# Series of hosts that serve their own addresses, with ACME. The scenario `three_hosts` has them.
-WITHOUT_VIPS = re.compile("bulkhead_(acme_|host_endpoint_up|dead_host_in_dns|load_balancer_drained)")
+# The scenario in which a selector of the rules must match a series. The first pattern that matches applies.
+# For those without one, tests/policy/test_alerts.py checks that Bulkhead writes a metric of that name.
+_SCENARIOS = {
+    r'unit_failed|bulkhead_operation_(running|step|interrupted|end)|release=""': None,  # only at times
+    r"cloud_address|load_balancer_certificate_days\{": None,  # no lab has them and a monitor
+    "bulkhead_acme_": "three_hosts",
+    "object_store|uploads|dns|host_endpoint_up|load_balancer_drained": "dead_host",
+    "bulkhead_timer_": "applications",
+    'kind="beat"': "cluster",
+    "": "monitors",
+}
 
 inventory = cache(load)
 
@@ -79,6 +88,18 @@ def absent(expected: Sequence[str]) -> list[str]:
     """Those of the selectors that match no series."""
     tests = (f'label_replace(absent({text}), "n", "{n}", "", "")' for n, text in enumerate(expected))
     return [expected[int(labels["n"])] for labels in query(" or ".join(tests))]
+
+
+def assert_series_exist(scenario: str) -> None:
+    """Every selector that belongs to the scenario matches a series."""
+
+    def scenario_of(selector: str) -> str | None:
+        return next(name for pattern, name in _SCENARIOS.items() if re.search(pattern, selector))
+
+    expected = [selector for selector in selectors() if scenario_of(selector) == scenario]
+    assert expected
+    missing = poll_until(lambda: absent(expected), lambda missing: not missing, seconds=120, poll_seconds=5)
+    assert not missing, missing
 
 
 def wait_until_clear(matches: Callable[[Mapping[str, str]], bool]) -> None:

@@ -1,4 +1,4 @@
-"""Two faults deliver their alerts. molecule/monitors/tests/test_faults.py has all of them."""
+"""From an alert to its cause. The scenario `monitors` tests the delivery."""
 
 import json
 import re
@@ -6,21 +6,18 @@ import re
 import pytest
 from breaking import status, wait_until_healthy
 
-from tests.alert_faults import failing_view, full_disk, injected, late
+from tests.alert_faults import assert_series_exist, failing_view
 
 pytestmark = pytest.mark.step(name="deploys")
 
 
-def test_failing_view_and_full_disk_deliver_their_alerts(fab):
-    """Operations suppress neither alert, so the test need not wait for the last one's grace period."""
-    view = failing_view(status().database.leader, "repositories_repository", "/api/repositories", "api")
-    with injected([full_disk("worker1"), view]) as results:
-        assert late(results) == []
-    wait_until_healthy(120)
-    assert_traceback_is_two_commands_away(fab)
+def test_rules_for_the_scheduler_select_series_that_exist():
+    assert_series_exist("cluster")
 
 
-def assert_traceback_is_two_commands_away(fab):
+def test_traceback_of_a_failing_view_is_two_commands_away(fab):
+    with failing_view(status().database.leader, "repositories_repository", "/api/repositories", "api").effect:
+        wait_until_healthy(120)
     (hint,) = [
         pool["hint"]
         for pool in json.loads(fab("status", "--json").stdout)["traffic"]

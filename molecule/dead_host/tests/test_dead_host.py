@@ -10,6 +10,7 @@ from name_service import RECORDS, TTL, DnsSite, zone_lacks
 
 from bulkhead.config import inventory
 from bulkhead.errors import RefusedError
+from tests.alert_faults import assert_series_exist
 from tests.lab_operator import (
     RECOVERY_SECONDS,
     STATE,
@@ -115,6 +116,10 @@ def log_times(host: str, pattern: str, since: float) -> list[float]:
     """Seconds from `since` to each matching message of the host's journal."""
     journal = f"journalctl --quiet --output=short-unix --since=@{since:.0f} --grep='{pattern}' || true"
     return [float(line.split()[0]) - since for line in shell(container(host), journal).splitlines()]
+
+
+def test_rules_for_uploads_and_dns_select_series_that_exist() -> None:
+    assert_series_exist("dead_host")
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,6 @@ Independent faults are injected together, because each alert takes minutes.
 
 from __future__ import annotations
 
-import re
 import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -20,9 +19,8 @@ from bulkhead.cluster.monitors import monitors_of
 from bulkhead.operations.skeleton.containers import Nodes
 from scripts.alert_reference import PIPELINE_SECONDS, alerts
 from tests.alert_faults import (
-    WITHOUT_VIPS,
     Fault,
-    absent,
+    assert_series_exist,
     commands,
     failing_view,
     full_disk,
@@ -31,7 +29,6 @@ from tests.alert_faults import (
     late,
     query,
     row,
-    selectors,
     sql,
     wait_until_clear,
 )
@@ -46,18 +43,6 @@ POOL = "'journal-web@*.service'"
 GRACE_SECONDS = 120  # docs/alerts.md, "During operations"
 HEARTBEAT_STOPS_SECONDS = 90
 HEARTBEAT_INTERVAL_SECONDS = 30
-
-# Selectors of the rules that match nothing in this scenario while it is healthy. tests/policy/test_alerts.py
-# checks that Bulkhead writes metrics of these names.
-ABSENT = re.compile(
-    r"""bulkhead_(
-        unit_failed | operation_(running|step|interrupted|end) | release_info\{release=""  # at times
-        | cloud_address | load_balancer_certificate_days\{ | timer_ | \w+\{kind="beat"  # not in this lab
-        | dns_failover_  # the scenario dead_host has it
-    ) | .*(object_store | uploads)  # the scenario uploads has it
-    """,
-    re.VERBOSE,
-)
 
 
 def stopped(hosts: Sequence[str], unit: str) -> AbstractContextManager[None]:
@@ -123,13 +108,11 @@ def recovery() -> Iterator[None]:
 
 
 def test_rules_select_series_that_exist() -> None:
-    expected = [text for text in selectors() if not ABSENT.match(text) and not WITHOUT_VIPS.match(text)]
-    assert len(expected) > 100
     with Connections() as connections:
         monitor = monitors_of(inventory(), connections)[0]
         groups = monitor.prometheus("rules")["groups"]
     wait_until_clear(lambda labels: labels["alertname"] in ("MetricsMissing", "CollectorFailing"))
-    assert absent(expected) == []
+    assert_series_exist("monitors")
     healthy = {rule["name"] for group in groups for rule in group["rules"] if rule["health"] == "ok"}
     assert alerts().keys() - healthy == set()
     assert query("node_textfile_scrape_error == 1") == []
