@@ -1,6 +1,4 @@
-"""The addresses keep serving when any one host is lost. Losing the PostgreSQL primary loses no committed row
-and fails no read.
-"""
+"""The addresses keep serving when any one host is lost."""
 
 import json
 import time
@@ -8,14 +6,13 @@ import urllib.error
 import urllib.request
 from dataclasses import dataclass, field
 from http.client import HTTPException
-from threading import Event, Thread
+from threading import Event
 from typing import Any
 
 import pytest
 from breaking import on_node, require_nothing_lost
 
 from bulkhead.operations.commands.drills.load import Load, everything
-from bulkhead.status.outside import client_context
 from tests.scenario import only_long, only_soak, shortened, wait_until
 
 pytestmark = pytest.mark.step(name="failover")
@@ -128,37 +125,3 @@ def repositories(outside: Any, address: str) -> set[str]:
         present |= {row["name"] for row in listed["repositories"]}
         page = listed["next"]
     return present
-
-
-@only_soak  # test_bulk_load.py kills the primary while its standbys are far behind, which is harder
-def test_loss_of_the_primary_loses_no_committed_row_and_fails_no_read(
-    nodes: Any, inventory: Any, public_addresses: Any, fab_healthy: Any, token: str, outside: Any
-) -> None:
-    leader = json.loads(fab_healthy("status", "--json").stdout)["database"]["leader"]
-    url = f"https://{public_addresses[1].address}"
-    writer = Writer(url, token, client_context(inventory))
-    thread = Thread(target=writer.run, daemon=True)
-    readers = Load(inventory, everything([vip.address for vip in public_addresses]))
-    thread.start()
-    try:
-        wait_until(lambda: len(writer.acknowledged) >= 20, 30, "the first rows")
-        with readers:
-            nodes.kill(leader)
-            killed = time.monotonic()
-            wait_until(
-                lambda: bool(writer.written_at) and writer.written_at[-1] > killed + 1,
-                WRITES_WITHIN_SECONDS,
-                f"writes without {leader}",
-            )
-        gap = next(at for at in writer.written_at if at > killed + 1) - killed
-        before = len(writer.acknowledged)
-        wait_until(lambda: len(writer.acknowledged) >= before + 20, 30, "rows on the new primary")
-    finally:
-        writer.stop.set()
-        thread.join(timeout=30)
-    present = repositories(outside, public_addresses[0].address)
-    lost = [name for name in writer.acknowledged if name not in present]
-    print(f"{leader} lost: {len(writer.acknowledged)} rows acknowledged, {len(lost)} lost, gap {gap:.1f} s")
-    print(readers.summary)
-    assert lost == []
-    require_nothing_lost(readers)

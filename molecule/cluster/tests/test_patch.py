@@ -1,14 +1,11 @@
 """`bulkhead patch` under load: no request fails, and no acknowledged row or job is lost."""
 
-import itertools
 import os
 import signal
 import subprocess
 import sys
-import uuid
 from contextlib import contextmanager
 from pathlib import Path
-from threading import Thread
 
 import pytest
 from breaking import (
@@ -20,18 +17,14 @@ from breaking import (
     wait_for_load,
     wait_until_healthy,
 )
-from test_failures import Writer, repositories
-from test_operations import jobs, making_jobs, wait_done
 
 from bulkhead.config.places import project
 from bulkhead.operations.skeleton.machine import STARTED
-from bulkhead.status.outside import client_context
 from tests.packages import NEEDS_REBOOT, PACKAGE, SERVICE, offer_upgrade
 from tests.scenario import only_long, only_soak, shortened, wait_until
 
 pytestmark = pytest.mark.step(name="interruptions")
 
-BATCH = 20  # jobs
 PATCH_SECONDS = 3600
 OPTIONS = ("--yes", f"--drain-deadline={ANSWER_SECONDS}")
 
@@ -139,46 +132,3 @@ def test_dead_host_blocks_its_tier_only(nodes, fab):
     assert not is_upgraded("worker1")
     patch(fab, "workers")
     assert is_upgraded("worker1")
-
-
-@only_soak  # the scenarios `three_hosts` and `monitors` reboot every host under load
-def test_every_host_reboots_and_nothing_is_lost(inventory, token, fab, outside, monkeypatch):
-    # The load must outlast the patch.
-    monkeypatch.setattr("bulkhead.operations.commands.drills.load.LONGEST_SECONDS", 2 * PATCH_SECONDS)
-    hosts = list(inventory.everyone)
-    for host in hosts:
-        offer(host, NEEDS_REBOOT)
-    before = boots(hosts)
-    address = inventory.public_addresses[0]
-    writer = Writer(f"https://{address}", token, client_context(inventory))
-    prefix, batches = f"patch-{uuid.uuid4().hex[:8]}", []
-
-    def send_jobs():
-        """From both application servers in turn, because each of them reboots."""
-        for number, host in enumerate(itertools.cycle(["app1", "app2"])):
-            if writer.stop.wait(2):
-                return
-            options = f"--number {BATCH} --seconds 1 --pause 0.5"
-            with making_jobs(host, f"'{prefix} {number}'", options) as batch:
-                if batch.wait() == 0:
-                    batches.append(number)
-
-    threads = [Thread(target=target, daemon=True) for target in (writer.run, send_jobs)]
-    for thread in threads:
-        thread.start()
-    try:
-        with loaded(inventory, token):
-            patch(fab)
-    finally:
-        writer.stop.set()
-        for thread in threads:
-            thread.join(60)
-    after = boots(hosts)
-    assert [host for host in hosts if after[host] == before[host] or not is_upgraded(host)] == []
-    lost = set(writer.acknowledged) - repositories(outside, address)
-    print(f"{len(writer.acknowledged)} rows acknowledged, {len(lost)} lost")
-    assert writer.acknowledged
-    assert not lost
-    created = jobs("app1", prefix)
-    assert created >= len(batches) * BATCH > 0
-    wait_done("app1", prefix, created)
