@@ -132,7 +132,7 @@ def use_editable_inventory(monkeypatch: pytest.MonkeyPatch) -> None:
 def add_to_inventory(host: str, address: str, groups: Iterable[str], **variables: Any) -> None:
     def add(children: dict[str, Any]) -> None:
         for group in groups:
-            children[group]["hosts"][host] = {"ansible_host": address, **variables}
+            children.setdefault(group, {"hosts": {}})["hosts"][host] = {"ansible_host": address, **variables}
 
     _edit(add)
 

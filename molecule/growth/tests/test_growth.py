@@ -67,10 +67,9 @@ def test_one_host_grows_to_three() -> None:
     assert not counts.failed
 
 
-@pytest.mark.parametrize("number", [1, 2, 3])
-def test_database_moves_to_its_own_host(number: int) -> None:
-    old, new = f"host{number}", f"db{number}"
-    add_to_inventory(new, f"198.18.46.4{number}", ["databases"])
+def test_primary_moves_to_its_own_host() -> None:
+    old, new = healthy_status()["database"]["leader"], "db1"
+    add_to_inventory(new, "198.18.46.41", ["databases"])
     create_machines()
     with under_load(f"databases: {old} to {new}") as counts:
         move(old, "databases")

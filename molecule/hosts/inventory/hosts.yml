@@ -25,9 +25,8 @@ all:
         db1: {ansible_host: 198.18.39.41}
         db2: {ansible_host: 198.18.39.42}
         db3: {ansible_host: 198.18.39.43}
-    # The first test grows it to three.
     brokers:
-      hosts: {db1: {}}
+      hosts: {db1: {}, db2: {}, db3: {}}
     witnesses:
       hosts: {db1: {}, db2: {}, db3: {}}
     caches:
@@ -37,10 +36,6 @@ all:
         builder1: {ansible_host: 198.18.39.61}
     backups:
       hosts: {builder1: {}}
-    # Without volumes, because their clients would need kernels of their own too.
-    filers:
-      hosts:
-        nfs1: {ansible_host: 198.18.39.71, lab_kernel: own, node_memory_megabytes: 384}
   vars:
     lab_name: bulkhead-hosts
     lab_network: 198.18.39.0/24

@@ -1,6 +1,5 @@
-"""Hosts are added, replaced, patched and removed while the site serves. The tests share one cluster."""
+"""Hosts are added, replaced and removed while the site serves. The tests share one cluster."""
 
-from functools import partial
 from unittest.mock import Mock
 
 import pytest
@@ -26,7 +25,6 @@ from tests.lab_operator import (
     take_backup,
 )
 from tests.load import Load
-from tests.packages import NEEDS_REBOOT, offer_upgrade
 from tests.scenario import wait_until
 
 REFUSED = RefusedError.exit_code
@@ -52,15 +50,6 @@ def hosts_that_mention(address: str) -> list[str]:
     return [f"{host}: {files}" for host in inventory.load().everyone if (files := on(host, search))]
 
 
-def test_one_broker_grows_to_three(load: Load) -> None:
-    for host in ("db2", "db3"):
-        add_to_inventory(host, address_of(host), ["brokers"])
-    with load.counted("host.add of two brokers") as counts:
-        bulkhead("host.add", "db2,db3", "--yes")
-    healthy_status()  # which compares the members and the queues' replicas with the inventory
-    assert not counts.failed
-
-
 def test_unsafe_removals_and_dry_runs_change_nothing() -> None:
     for hosts in ("db1", "db1,db2", "lb1", "app1,app2", "builder1"):
         bulkhead("host.remove", hosts, "--yes", exit_code=REFUSED)
@@ -68,6 +57,17 @@ def test_unsafe_removals_and_dry_runs_change_nothing() -> None:
     bulkhead("host.remove", "app7", "--yes", exit_code=SettingsError.exit_code)
     bulkhead("host.replace", "db1", "--dry-run")
     assert not findings()
+
+
+@pytest.mark.step(name="replacements")
+def test_filer_is_added_and_patched() -> None:
+    # A snapshot cannot have a host with its own kernel. It has no volumes, whose clients would need one too.
+    add_to_inventory("nfs1", "198.18.39.71", ["filers"], lab_kernel="own", node_memory_megabytes=384)
+    create_machines()
+    bulkhead("host.add", "nfs1", "--yes")
+    boot = on("nfs1", STARTED)
+    bulkhead("patch", "nfs1", "--reboot", "--yes")
+    assert on("nfs1", STARTED) != boot
 
 
 @pytest.mark.step(name="replacements")
@@ -116,27 +116,10 @@ def test_interrupted_addition_continues_and_live_hosts_are_removed(load: Load) -
     assert not removing.failed
 
 
-def test_live_primary_moves_to_another_host(load: Load) -> None:
-    old = primary()
-    address = address_of(old)
-    add_to_inventory("db4", "198.18.39.44", DATA_TIERS)
-    create_machines()
-    with load.counted(f"host.remove {old}, with db4 in its place") as counts:
-        bulkhead("host.remove", old, "--yes")
-        running = on(old, RUNNING_UNITS)
-        assert not [name for name in ("patroni", "postgres", "etcd", "rabbitmq", "valkey") if name in running]
-        delete_from_inventory(old)
-        bulkhead("host.remove", old, "--yes")
-    destroy(old)
-    slots = on(primary(), f"{PSQL} postgres --command 'SELECT slot_name FROM pg_replication_slots'").split()
-    assert old not in slots
-    assert not hosts_that_mention(address)
-    assert not counts.failed
-
-
 @pytest.mark.step(name="quorums")
 def test_dead_member_that_left_the_inventory_is_reported_and_removed(load: Load) -> None:
     old = standby()
+    address = address_of(old)
     with load.counted(f"crash of {old}"):
         destroy(old)
     delete_from_inventory(old)
@@ -147,19 +130,9 @@ def test_dead_member_that_left_the_inventory_is_reported_and_removed(load: Load)
     with load.counted(f"host.remove of the dead {old}, with db5 in its place") as counts:
         bulkhead("host.add", "db5", "--yes", exit_code=REFUSED)
         bulkhead("host.remove", old, "--yes")
-    healthy_status()
-    assert not counts.failed
-
-
-def test_hosts_of_several_tiers_are_patched(load: Load) -> None:
-    hosts = [primary(), "app1", "nfs1"]
-    boots = {host: on(host, STARTED) for host in hosts}
-    with load.counted(f"patch of {', '.join(hosts)}") as counts:
-        for host in hosts:
-            offer_upgrade(partial(on, host), NEEDS_REBOOT)
-            bulkhead("patch", host, "--yes")
-    healthy_status()
-    assert not [host for host in hosts if on(host, STARTED) == boots[host]]
+    slots = on(primary(), f"{PSQL} postgres --command 'SELECT slot_name FROM pg_replication_slots'").split()
+    assert old not in slots
+    assert not hosts_that_mention(address)
     assert not counts.failed
 
 
@@ -188,6 +161,8 @@ def test_quorums_grow_to_five_and_shrink_to_three(load: Load) -> None:
     healthy_status()
     with load.counted("host.remove db6,db7"):
         bulkhead("host.remove", "db6,db7", "--yes")
+        running = on("db6", RUNNING_UNITS)
+        assert not [name for name in ("patroni", "postgres", "etcd", "rabbitmq", "valkey") if name in running]
         delete_from_inventory("db6", "db7")
         assert "Downtime:" in bulkhead("host.remove", "db6,db7", "--yes")
     destroy("db6", "db7")
