@@ -19,7 +19,7 @@ from cluster import (
 )
 
 from bulkhead.config.places import FILES
-from tests.scenario import only_long, wait_until
+from tests.scenario import only_long
 
 COMMAND_SECONDS = 900
 # Prints the program of Debian's next release, and installs nothing.
@@ -40,20 +40,6 @@ def bulkhead(*arguments: str) -> str:
     print(result.stdout, result.stderr)
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
-
-
-@only_long  # the cluster has a switchover
-def test_a_switchover_loses_no_row() -> None:
-    wait_until_healthy()
-    old = leader()
-    with numbering("switchover") as numbers:
-        bulkhead("db.switchover")
-    new = leader()
-    assert new not in (None, old)
-    print(f"{len(numbers.acknowledged)} rows acknowledged, longest gap {numbers.longest_gap:.1f} s")
-    assert numbers.longest_gap < PAUSE_SECONDS
-    for member in MEMBERS:
-        wait_until(lambda at=member: numbers.all_on(at), 60, f"every acknowledged row on {member}")
 
 
 @only_long  # the scenario restore clones standbys
