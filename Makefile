@@ -54,7 +54,8 @@ infra: env ## Run tests/infra against the running lab
 
 .PHONY: prove
 prove: env image ## Test every documented promise once, or only PART=1, 2 or 3, or STEPS='hosts growth'
-	@scripts/prove $(if $(PART),--part $(PART)) $(STEPS)
+	@scripts/host-packages tests
+	scripts/prove $(if $(PART),--part $(PART)) $(STEPS)
 
 .PHONY: stale
 stale: ## Show which steps of `make prove` have passed with this source, and which are stale
@@ -62,7 +63,8 @@ stale: ## Show which steps of `make prove` have passed with this source, and whi
 
 .PHONY: soak
 soak: env image ## Test with many rounds and seeds, large sizes, and a virtual machine. Takes STEPS too
-	@scripts/prove --soak $(STEPS)
+	@scripts/host-packages tests
+	scripts/prove --soak $(STEPS)
 
 .PHONY: docs
 docs: env ## Generate the reference pages of the manual

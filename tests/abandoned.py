@@ -112,7 +112,6 @@ def require_evacuation_survives_its_controller(
     fab: Fab,
     trees: Sequence[Tree],
     scenario: str,
-    free_lock: Callable[[], None],
 ) -> None:
     """Kills the evacuation as soon as repositories are moving, and runs it again.
 
@@ -145,7 +144,6 @@ def require_evacuation_survives_its_controller(
             os.killpg(first.pid, signal.SIGKILL)
         assert first.returncode == -signal.SIGKILL, "the evacuation had already finished"
         print(f"killed with {count(here)} of {total} repositories left")
-        free_lock()
         # The next evacuation is refused until the hosts have finished the work already started.
         again = poll_until(
             lambda: fab(*evacuate, timeout=2 * PATIENCE_SECONDS),

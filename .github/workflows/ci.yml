@@ -1,5 +1,5 @@
 ---
-# Calls the same make targets as a contributor does. CONTRIBUTING.md describes them, and the self-hosted runner.
+# Calls the same make targets as a contributor does. CONTRIBUTING.md describes them.
 name: CI
 
 on:
@@ -17,15 +17,18 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
-    container:
+    container: &debian
       image: debian:13
-      # The checks build an image and run podman, whose storage cannot be on the container's overlay file system.
-      options: --privileged --volume /var/lib/containers
+      # podman's storage cannot be on the container's overlay file system. Lab hosts need cgroups and loop devices.
+      options: >-
+        --privileged --init --cgroupns=host --volume /var/lib/containers --volume /sys/fs/cgroup:/sys/fs/cgroup
+        --volume /dev:/dev --volume /usr/local/lib/android:/unused
     steps:
-      - name: Install git and make
+      - &install
+        name: Install git and make
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends ca-certificates git make
+          apt-get install --yes --no-install-recommends ca-certificates git make procps
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - &checkout
         uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
@@ -51,22 +54,55 @@ jobs:
           bulkhead secrets.rekey
           bulkhead --env production check
 
-  # These run as root on a self-hosted runner, so they skip pull requests.
   test:
-    if: vars.LAB_RUNNER != '' && github.event_name == 'push'
-    runs-on: ${{ vars.LAB_RUNNER }}
-    timeout-minutes: 120
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container: *debian
     steps:
+      - &free_disk
+        name: Free disk space for the lab's images
+        run: rm -rf /unused/*
+      - *install
       - *checkout
       - run: make test
+      - if: always()
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: {name: test, path: .molecule/logs, include-hidden-files: true}
 
-  prove:
-    if: vars.LAB_RUNNER != '' && (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
-    runs-on: ${{ vars.LAB_RUNNER }}
-    timeout-minutes: 360
-    strategy:
-      fail-fast: false
-      matrix: {part: [1, 2, 3]}
+  list:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
     steps:
       - *checkout
-      - run: make prove PART=${{ matrix.part }}
+      - id: list
+        run: echo "names=$(scripts/prove --list | jq --raw-input . | jq --compact-output --slurp .)" >>"$GITHUB_OUTPUT"
+
+  prove:
+    needs: list
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container: *debian
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.list.outputs.names) }}
+    steps:
+      - *free_disk
+      - *install
+      - *checkout
+      - name: Ignore the committed results
+        run: rm -f bench/results/prove.csv
+      - run: make prove
+        env:
+          STEPS: ${{ matrix.step }}
+      - if: always()
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: prove-${{ matrix.step }}
+          path: |
+            .molecule/logs
+            bench/results/prove.csv
+          include-hidden-files: true

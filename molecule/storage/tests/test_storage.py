@@ -92,5 +92,4 @@ def test_killed_evacuation_resumes_when_run_again(forge: Forge, fab: Fab, alice:
         trees,
         "storage",
         # The killed controller's lock expires by itself. Until then the next operation is refused.
-        free_lock=lambda: None,
     )
