@@ -58,14 +58,16 @@ def test_inputs_carry_the_name_of_the_role(role: Path) -> None:
         assert name.startswith(f"{role.name}_"), f"{role.name}: {name}"
 
 
-def test_every_role_has_a_scenario(role: Path) -> None:
-    covered = {path.parent.name for path in (ROOT / "molecule").glob("*/molecule.yml")}
-    # These roles have no service. The scenario gunicorn tests the builder through its builds. The scenarios
-    # gunicorn and celery test the release program through its switches. The scenario backups tests
-    # pgBackRest and fencing, and the scenario monitors tests monitor and exporters.
-    covered.add("dns_failover")  # in the scenario dead_host
-    covered.add("garage")  # in the scenario uploads
-    assert role.name in covered | {"builder", "release", "pgbackrest", "fencing", "monitor", "exporters"}
+def test_every_role_has_a_scenario_that_checks_idempotence(role: Path) -> None:
+    shared = {
+        **dict.fromkeys(("builder", "release"), "gunicorn"),
+        **dict.fromkeys(("pgbackrest", "fencing", "restore"), "backups"),
+        **dict.fromkeys(("monitor", "exporters"), "monitors"),
+        **dict.fromkeys(("dns_failover", "garage"), "dead_host"),
+    }
+    own = load(ROOT / "molecule" / shared.get(role.name, role.name) / "molecule.yml")
+    scenario = load(ROOT / ".config/molecule/config.yml")["scenario"] | own["scenario"]
+    assert "idempotence" in scenario["test_sequence"]
 
 
 def test_templates_and_files_state_owner_and_mode(role: Path) -> None:

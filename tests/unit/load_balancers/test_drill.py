@@ -729,9 +729,11 @@ def test_dismissed_rescue_does_nothing(tmp_path: Path) -> None:
 def test_failed_freeze_is_retried(tmp_path: Path) -> None:
     (tmp_path / "podman").write_text(
         f"#!/bin/sh\n[ -e {tmp_path}/tried ] || {{ touch {tmp_path}/tried; exit 125; }}\n"
+        f"echo $@ >{tmp_path}/done\n"
     )
     (tmp_path / "podman").chmod(0o755)
     Nodes("bulkhead-lab", {"PATH": f"{tmp_path}:/usr/bin:/bin"}).freeze("lb1")
+    assert (tmp_path / "done").read_text() == "pause bulkhead-lab-lb1\n"
 
 
 def test_podman_failure_is_one_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
