@@ -47,7 +47,11 @@ def failing_page(inventory: Inventory, address: VirtualAddress, check: Answer) -
     page = check if path == check.path else _get(inventory, address, path, stated=False)
     site = f"https://{health.host_header(public_name(inventory, address.address))}"
     for _ in range(_REDIRECTS):
-        if not page.location or not (url := urljoin(site + page.path, page.location)).startswith(f"{site}/"):
+        try:
+            url = urljoin(site + page.path, page.location) if page.location else ""
+        except ValueError:
+            break
+        if not url.startswith(f"{site}/"):
             break
         page = _get(inventory, address, urldefrag(url).url.removeprefix(site), stated=False)
     return page if (page.code or 0) >= 500 else None

@@ -23,7 +23,8 @@ def enter(node: ApplicationHost) -> None:
     options = ["--scope", "--quiet", "--collect", "--expand-environment=no", f"--slice={name}"]
     # The default description is the command line, which may contain a secret.
     options += [f"--description={node.application} command", "--property=OOMPolicy=continue"]
-    os.execv("/usr/bin/systemd-run", ["systemd-run", *options, "--", *sys.orig_argv])  # noqa: S606
+    command = ["systemd-run", *options, "--", *sys.orig_argv]
+    os.execv("/usr/bin/systemd-run", command)  # noqa: S606 - it needs no shell
 
 
 def unpin(node: ApplicationHost) -> None:

@@ -137,7 +137,7 @@ def test_delay_with_silent_blocked_and_frozen_brokers(python, tmp_path, rabbitmq
             control("set_vm_memory_high_watermark", "0.9")
             deadline = time.monotonic() + 90
             while not (length := delay()).isdigit() and time.monotonic() < deadline:
-                time.sleep(1)
+                time.sleep(1)  # between polls
             assert length in ("3", "4")  # the blocked task at most once; the next was never sent
             os.killpg(broker.pid, signal.SIGSTOP)
             assert delay() == "OperationalError"
