@@ -47,7 +47,9 @@ def main(arguments: list[str]) -> int:
         return _dispatch(options.what, options.order)
     except EXPECTED as error:
         print(error, file=sys.stderr)
-        return REFUSED
+        # A converge may move the backups to another host as a timer fires. The unit would stay failed.
+        has_moved = options.what in ("due", "missing", "drill") and not settings.FILE.exists()
+        return 0 if has_moved else REFUSED
 
 
 def _action(text: str) -> str:

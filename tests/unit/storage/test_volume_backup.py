@@ -1,9 +1,11 @@
 """Volume backups: repositories stay consistent during pushes, and nothing replaces a good backup."""
 
 import dataclasses
+import os
 import re
 import shutil
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -13,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from bulkhead.node.errors import REFUSED
 from bulkhead.node.volume_backup import back_up, drill, history, references, restoring, state
 from bulkhead.node.volume_backup.restic import Restic, ResticError
 from bulkhead.node.volume_backup.restoring import Order
@@ -370,3 +373,12 @@ def test_lost_repository_is_reported_and_tried_once(
     back_up.replace_missing(settings)
     assert [(store["last"], store["bytes"], bool(store["error"])) for store in reported] == [(None, 0, True)]
     assert not back_up.due(settings)
+
+
+@pytest.mark.parametrize(
+    ("action", "exit_code"), [("due", 0), ("missing", 0), ("drill", 0), ("now", REFUSED)]
+)
+def test_timers_do_not_fail_when_the_settings_were_just_removed(tmp_path, action, exit_code):
+    code = f"from bulkhead.node.volume_backup.commands import main; raise SystemExit(main([{action!r}]))"
+    environment = {**os.environ, "BULKHEAD_VOLUME_BACKUP": str(tmp_path / "removed.json")}
+    assert subprocess.call([sys.executable, "-c", code], env=environment) == exit_code
