@@ -19,6 +19,7 @@ READY = {"health": {"ready": "/up"}}
         (READY | {"pools": {"web": {"smoke_paths": ["/api"]}}}, {"/up": 200, "/api": 502}, "/api"),
         ({}, {"/": "/en/", "/en/": "login?next=/#form", "/en/login?next=/": 500}, "/en/login?next=/"),
         ({}, {"/": "https://shop.example.net/"}, None),
+        ({}, {"/": "https://[malformed"}, None),
         ({}, {"/": "/a", "/a": "/"}, None),
     ],
 )
