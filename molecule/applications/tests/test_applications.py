@@ -311,6 +311,10 @@ def test_rebooting_every_host_loses_no_request():
 def test_recover_brings_both_back():
     keys = {name: store(name) for name in ("shop", "blog")}
     rows = {name: sorted(get(name, "/rows")) for name in keys}
+    # Too long for a file system. The storage would shorten it, but older buckets have such keys.
+    storage = "from django.core.files.storage import default_storage as storage"
+    long_name = f"{storage}; file = storage.bucket.Object({'報' * 86!a})"
+    bulkhead("app.run", "--app", "shop", "python", "-c", f"{long_name}; file.put(Body=b'long')")
     take_backup()
     bulkhead("volumes.backup", "--yes")
     lab_operator.destroy("host2", "host3")
@@ -322,6 +326,7 @@ def test_recover_brings_both_back():
     on("host1", "rm /etc/systemd/system/*.wants/shop-* /etc/systemd/system/*.wants/blog-*")
     lab_operator.create_machines()
     bulkhead("recover", "--yes")
+    bulkhead("app.run", "--app", "shop", "python", "-c", f"{long_name}; assert file.content_length == 4")
     for name, key in keys.items():
         assert sorted(get(name, "/rows")) == rows[name]
         assert get(name, get(name, f"/stored/{key}")["url"]) == name

@@ -199,7 +199,7 @@ def test_deleted_files_are_restored():
         f"storage.connection.meta.client.put_object(Bucket='uploads', Key={LONG_NAME!a}, Body=b'long')"
     )
     bulkhead("app.run", "python", "-c", code)
-    remember(LONG_NAME, b"long")  # so `recover` must restore it too
+    remember(LONG_NAME, b"long")
     bulkhead("volumes.backup", "--yes")
     bulkhead("volumes.drill", "--yes")
     for name, content in ((ODD_NAME, b"odd"), (LONG_NAME, b"long")):
@@ -264,19 +264,6 @@ def test_empty_host_gets_every_file_and_a_backup():
     snapshots = "find /var/lib/pgbackrest/volumes -type f -path '*/uploads/snapshots/*'"
     wait_until(lambda: on("host2", snapshots), 180, "it has a backup of the uploads", poll_seconds=3)
     healthy_status()
-    assert_nothing_lost("host2")
-
-
-def test_recover_from_the_backups_alone():
-    bulkhead("volumes.backup", "--yes")
-    destroy("host2", "host3")
-    on(
-        "host1",
-        "systemctl stop garage-proxy garage patroni etcd; "
-        "rm -rf /var/lib/garage/* /var/lib/postgresql/*/* /var/lib/etcd/* /srv/volumes/uploads",
-    )
-    create_machines()
-    bulkhead("recover", "--yes")
     assert_nothing_lost("host2")
 
 
