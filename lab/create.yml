@@ -194,9 +194,6 @@
     lab_state: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}"
     lab_container: "{{ lab_name }}-{{ inventory_hostname }}"
     lab_status: "{{ hostvars['localhost'].lab_states[lab_container] | default('absent') }}"
-    # lab/snapshot sets the variable.
-    lab_default_image: >-
-      {{ 'snapshot-' ~ lab_container if lookup('ansible.builtin.env', 'BULKHEAD_SNAPSHOT') else 'node' }}
     # lab/boot needs a cgroup namespace. It is the default with cgroups version 2; with 1, later podmans refuse it.
     lab_podman_version: "{{ lookup('ansible.builtin.pipe', 'podman --version').split() | last }}"
     # podman's arguments for a host that shares the machine's kernel, and for one that boots its own (docs/adr/0018). In
@@ -207,7 +204,7 @@
            + (['--cgroupns=private'] if lab_podman_version is version('4.4', '<') else [])
            + (['--volume=' ~ lab_container ~ '.disk:/disk'] if lab_disk_megabytes is defined else [])
            + (['--sysctl'] | product(lab_sysctls | default([])) | map('join', '=') | list)
-           + ['localhost/bulkhead-' ~ lab_image | default(lab_default_image) ~ ':latest']
+           + ['localhost/bulkhead-' ~ lab_image | default('node') ~ ':latest']
            + ['sh', '-c', lookup('ansible.builtin.file', playbook_dir ~ '/boot'), 'boot']
            + (['systemd.wants='] | product(['cloud-init.target', 'systemd-networkd.service',
               'systemd-networkd-wait-online.service'] if lab_cloud_image | default(false) else []) | map('join')
@@ -266,6 +263,12 @@
             + lab_kinds[lab_kernel | default('shared')]
           }}
       when: lab_status == 'absent'
+      changed_when: true
+
+    - name: Restore the host's files from a snapshot
+      ansible.builtin.command:
+        argv: ["{{ playbook_dir }}/snapshot", fill, "{{ lab_container }}"]
+      when: lab_status == 'absent' and lookup('ansible.builtin.env', 'BULKHEAD_SNAPSHOT') | length > 0
       changed_when: true
 
     # Done before every start, because an earlier run may have stopped right after creating the container.
