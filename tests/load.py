@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from bulkhead.cluster.waiting import poll_until
-from tests.scenario import wait_until
+from tests.scenario import LONG, wait_until
 from tests.sequence.site import Site
 
 PAUSE_SECONDS = 0.5
@@ -62,7 +62,7 @@ class Load:
     def __init__(self, site: Site, pause_seconds: float = PAUSE_SECONDS) -> None:
         self._site = site
         self._pauses = dict.fromkeys(("reads", "rows", "jobs"), pause_seconds)
-        if site.has_uploads:
+        if site.has_uploads and LONG:  # `make test` has its own test of uploads, and little time
             self._pauses["uploads"] = UPLOAD_PAUSE_SECONDS
         self._requests: list[Request] = []
         self._crashed_at = 0.0
