@@ -51,7 +51,10 @@ def is_final(status: int) -> bool:
 
 
 def _is_same(location: str, path: str, host: str) -> bool:
-    target = urlsplit(location)
+    try:
+        target = urlsplit(location)
+    except ValueError:
+        return False
     return (
         target.scheme in ("", "https")
         and target.netloc in ("", host)
