@@ -97,7 +97,7 @@ def assert_series_exist(scenario: str) -> None:
         return next(name for pattern, name in _SCENARIOS.items() if re.search(pattern, selector))
 
     expected = [selector for selector in selectors() if scenario_of(selector) == scenario]
-    assert expected
+    assert len(expected) > (100 if scenario == "monitors" else 0)
     missing = poll_until(lambda: absent(expected), lambda missing: not missing, seconds=120, poll_seconds=5)
     assert not missing, missing
 

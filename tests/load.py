@@ -93,6 +93,9 @@ class Load:
             if stop.wait(self._pauses[kind]):
                 return
 
+    def sent(self, kind: str) -> set[int]:
+        return {request.number for request in self._requests if request.kind == kind}
+
     def _has_file(self, number: int) -> bool:
         """Tries every address, because a host may be dead."""
         path = PATHS["uploads"].format(number)

@@ -46,6 +46,7 @@ def get(name, path, method="GET"):
 @contextlib.contextmanager
 def under_load(name, *, outage_seconds=0):
     """No row, job or upload is lost during the block, and requests fail only within the outage."""
+    before = set(get(name, "/rows"))
     with site(name).checking() as client, Load(client, pause_seconds=1).running() as users:
         client.response_seconds = PATIENT_SECONDS
         users.wait_until_steady()
@@ -53,6 +54,11 @@ def under_load(name, *, outage_seconds=0):
             yield
     failed = [request.sent for request in counts.failed]
     assert not failed or max(failed) - min(failed) < outage_seconds, str(counts)
+    stored = get(name, "/rows")
+    assert before <= set(stored)
+    rows = [number for number in stored if number > 0]  # a job's row is negative, and may be repeated
+    assert len(rows) == len(set(rows)), "a request was applied twice"
+    assert set(rows) <= before | users.sent("rows")
 
 
 def store(name):

@@ -25,6 +25,7 @@ from tests.lab_operator import (
     take_backup,
 )
 from tests.load import Load
+from tests.packages import NEEDS_REBOOT, offer_upgrade
 from tests.scenario import wait_until
 
 REFUSED = RefusedError.exit_code
@@ -66,7 +67,8 @@ def test_filer_is_added_and_patched() -> None:
     create_machines()
     bulkhead("host.add", "nfs1", "--yes")
     boot = on("nfs1", STARTED)
-    bulkhead("patch", "nfs1", "--reboot", "--yes")
+    offer_upgrade(lambda script: on("nfs1", script), NEEDS_REBOOT)
+    bulkhead("patch", "nfs1", "--yes")
     assert on("nfs1", STARTED) != boot
 
 
