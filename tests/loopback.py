@@ -54,7 +54,7 @@ def server(port: int, *command: object, **options: Any) -> Iterator[subprocess.P
                     break
                 assert process.poll() is None
                 assert time.monotonic() < deadline
-                time.sleep(0.05)  # between polls
+                time.sleep(0.05)  # a refused connection returns at once, so the loop would spin
             yield process
         finally:
             with contextlib.suppress(ProcessLookupError):

@@ -24,7 +24,7 @@ def enter(node: ApplicationHost) -> None:
     # The default description is the command line, which may contain a secret.
     options += [f"--description={node.application} command", "--property=OOMPolicy=continue"]
     command = ["systemd-run", *options, "--", *sys.orig_argv]
-    os.execv("/usr/bin/systemd-run", command)  # noqa: S606 - it needs no shell
+    os.execv("/usr/bin/systemd-run", command)  # noqa: S606 - exec keeps the caller's PID and signals
 
 
 def unpin(node: ApplicationHost) -> None:

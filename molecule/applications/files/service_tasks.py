@@ -27,6 +27,6 @@ def record(number):
             connection.cursor().execute("INSERT INTO journal_row (number) VALUES (%s)", [-number])
         except OperationalError:
             connection.close()
-            time.sleep(1)  # between attempts
+            time.sleep(1)  # retrying at once would flood the new primary with logins
         else:
             return

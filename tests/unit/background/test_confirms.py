@@ -4,10 +4,10 @@ import os
 import signal
 import socket
 import subprocess
-import time
 
 import pytest
 
+from bulkhead.cluster.waiting import poll_until
 from tests import loopback
 from tests.scenario import only_long
 from tests.unit.config.test_app_check import HOST, findings
@@ -135,9 +135,7 @@ def test_delay_with_silent_blocked_and_frozen_brokers(python, tmp_path, rabbitmq
             control("set_vm_memory_high_watermark", "0")
             assert [delay() for _ in range(2)] == ["OperationalError"] * 2
             control("set_vm_memory_high_watermark", "0.9")
-            deadline = time.monotonic() + 90
-            while not (length := delay()).isdigit() and time.monotonic() < deadline:
-                time.sleep(1)  # between polls
+            length = poll_until(delay, str.isdigit, seconds=90, poll_seconds=1)
             assert length in ("3", "4")  # the blocked task at most once; the next was never sent
             os.killpg(broker.pid, signal.SIGSTOP)
             assert delay() == "OperationalError"
