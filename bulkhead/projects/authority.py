@@ -5,9 +5,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.config import secrets
+from bulkhead.config.inventory import Inventory
+from bulkhead.config.problem import listed
 from bulkhead.config.secrets_file import SecretsFile, in_clear
-from bulkhead.errors import CancelledError, Error, RefusedError
+from bulkhead.errors import CancelledError, Error, FailedError, RefusedError
+from bulkhead.node.probing import PKI
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.projects.files import secrets_path
 
@@ -46,6 +50,7 @@ def replace(operation: Operation, converge: Callable[[], None]) -> None:
         hint = f"The old CA is still trusted. To continue, run: {command}"
         try:
             converge()
+            _require_reloaded(inventory)
         except KeyboardInterrupt:
             raise CancelledError("Interrupted.", hint=hint) from None
         except Error as error:
@@ -70,3 +75,17 @@ def replace(operation: Operation, converge: Callable[[], None]) -> None:
     operation.say(
         f"Replaced the CA. Commit {path} now: a converge with the old file would break the cluster."
     )
+
+
+def _require_reloaded(inventory: Inventory) -> None:
+    """A failed reload is only a warning in a converge, but the next stage would cut that service off."""
+    command = f"test ! -d {PKI} || find {PKI} -name '*.crt.previous'"
+    with Connections() as connections:
+        outcomes = connections.map_hosts(
+            inventory.everyone.values(), lambda host: connections.run(host, command)
+        )
+    results = answers_of(outcomes, doing="Checking the certificates")
+    if hosts := [host for host, result in results.items() if result.stdout]:
+        raise FailedError(
+            f"Services on {listed(hosts)} did not load the new certificates. See the warnings above."
+        )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import secrets
+from collections.abc import Iterator
 from pathlib import Path
 
 from ansible.errors import AnsibleError
@@ -18,6 +19,9 @@ from bulkhead.errors import FailedError, SettingsError
 # A whole file or a single value, as a block or in quotes.
 _CIPHERTEXT = re.compile(r'(\$ANSIBLE_VAULT;[\w.;-]+)((?:(?:\r?\n *|\\n)[0-9a-f]+(?=\r?\n|\\n|"|\Z))+)')
 _LINE = re.compile("[0-9a-f]+")
+_OLD_PASSWORD_FILE = Path(REKEY_FILE).with_name("old-vault-password")
+_GENERATED = frozenset((".ansible", ".cache", ".git", ".hg", ".lab", ".molecule", "node_modules"))
+_LARGEST_BYTES = 64 * 2**20  # a project may have database dumps
 
 
 def operate() -> None:
@@ -34,16 +38,25 @@ def operate() -> None:
     )
     try:
         texts = {file: _reencrypted(file, vault) for file in _encrypted_files()}
+        for file in sorted(set(_other_encrypted_files()) - texts.keys()):
+            try:
+                texts[file] = _reencrypted(file, vault)
+            except SettingsError:
+                print(f"Skipped {os.path.relpath(file)}, which {VAULT_PASSWORD} does not open")
         pending.parent.mkdir(exist_ok=True)
+        replace_private(project() / _OLD_PASSWORD_FILE, current.read_text())
         replace_private(pending, f"{password}\n")
         for file, text in texts.items():
+            mode = file.stat().st_mode
             replace_private(file, text)
+            file.chmod(mode)  # a hook stays executable
             print(f"Encrypted {os.path.relpath(file)}")
         pending.replace(current)
     except OSError as error:
         raise FailedError(str(error), hint="Fix that, then continue: bulkhead secrets.rekey") from None
     print(f"{VAULT_PASSWORD} has the new password. Give it to your password manager, the operators and CI.")
-    print("The old one still opens the secrets in Git's history, so replace those too: docs/team.md")
+    print(f"The old one is in {_OLD_PASSWORD_FILE}, for other branches and files outside the project.")
+    print("It still opens the secrets in Git's history, so replace those too: docs/team.md")
 
 
 def _encrypted_files() -> list[Path]:
@@ -52,6 +65,23 @@ def _encrypted_files() -> list[Path]:
         Path(directory, name).resolve() for directory, _, names in tree for name in names if name[0] != "."
     }
     return sorted(file for file in files if file.is_file() and b"$ANSIBLE_VAULT;" in file.read_bytes())
+
+
+def _other_encrypted_files() -> Iterator[Path]:
+    """Those anywhere in the project, such as keys that the `file` lookup reads."""
+
+    def is_foreign(directory: Path) -> bool:
+        markers = ("pyvenv.cfg", VAULT_PASSWORD)  # a virtual environment, another project
+        return directory.name in _GENERATED or any(os.path.exists(directory / name) for name in markers)
+
+    for parent, directories, names in os.walk(project()):
+        directories[:] = [name for name in directories if not is_foreign(Path(parent, name))]
+        for file in (Path(parent, name) for name in names):
+            is_readable = (
+                os.access(file, os.R_OK) and file.is_file() and file.stat().st_size <= _LARGEST_BYTES
+            )
+            if is_readable and _CIPHERTEXT.search(file.read_text("latin-1")):
+                yield file.resolve()
 
 
 def _reencrypted(file: Path, vault: VaultLib) -> str:

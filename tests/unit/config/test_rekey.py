@@ -57,8 +57,26 @@ def test_file_with_another_password_changes_nothing(project):
     assert vault("old").decrypt((project / "inventories/a.yml").read_text()) == b"secret"
 
 
+def test_rekey_covers_the_project_and_keeps_the_old_password(project):
+    passwords = {"certs/.site.key": "old", "certs/other.key": "other", "copy/site.key": "old"}
+    for name, password in passwords.items():
+        (project / name).parent.mkdir(exist_ok=True)
+        (project / name).write_bytes(vault(password).encrypt("secret"))
+        (project / name).chmod(0o750)
+    (project / "copy/.vault-password").write_text("old")
+    (project / "loop").symlink_to("loop")
+    rekey.operate()
+    passwords["certs/.site.key"] = (project / ".vault-password").read_text()
+    for name, password in passwords.items():
+        assert vault(password).decrypt((project / name).read_text()) == b"secret"
+        assert (project / name).stat().st_mode & 0o777 == 0o750
+    old = project / ".ansible/old-vault-password"
+    assert (old.read_text(), old.stat().st_mode & 0o777) == ("old\n", 0o600)
+
+
+@pytest.mark.parametrize("fault", ["converge", "reload"])
 @pytest.mark.parametrize("failing", [1, 2])
-def test_stage_of_a_new_ca_is_repeated_until_it_succeeds(tmp_path, monkeypatch, failing):
+def test_stage_of_a_new_ca_is_repeated_until_it_succeeds(tmp_path, monkeypatch, failing, fault):
     secrets.write(file := tmp_path / "secrets.yml", secrets.complete({}, "shop", []), vault=False)
     monkeypatch.setattr(authority, "secrets_path", lambda: (file, True))
     old, applied = secrets.read(file)[authority.CERTIFICATE], []
@@ -66,12 +84,20 @@ def test_stage_of_a_new_ca_is_repeated_until_it_succeeds(tmp_path, monkeypatch, 
     def converge():
         values = secrets.read(file)
         applied.append((values[authority.CERTIFICATE], values[authority.SECOND_CERTIFICATE]))
-        if len(applied) == failing:
+        if len(applied) == failing and fault == "converge":
             raise FailedError("A host is down.")
+
+    def find_previous(*_):
+        return SimpleNamespace(stdout="ca.crt.previous" if len(applied) == failing else "")
+
+    monkeypatch.setattr(authority.Connections, "run", find_previous)
 
     def replace():
         inventory = SimpleNamespace(
-            variables=secrets.read(file), everyone={}, environment_name="shop", whole=None
+            variables=secrets.read(file),
+            everyone={"a": SimpleNamespace(name="a", variables={})},
+            environment_name="shop",
+            whole=None,
         )
         authority.replace(Operation(inventory, "secrets.replace-ca", yes=True), converge)
 
