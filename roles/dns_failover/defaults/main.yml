@@ -11,5 +11,8 @@ dns_failover_names: []
 # The shared inventory lists the load balancers that serve their own addresses.
 dns_failover_hosts: {}
 
+# Off, because only checks of the public addresses notice a failed public interface.
+dns_failover_private_checks: false
+
 # Next to the port of the guard for virtual IPs.
 dns_failover_port: 8407

@@ -1,17 +1,20 @@
 #!/usr/bin/python3 -I
 """DNS driver for zones in the Hetzner Console. docs/dns.md describes its arguments."""
 
+import contextlib
 import json
 import os
 import sys
 import time
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
 from urllib.parse import urlencode
 from urllib.request import Request, urlopen
 
 API = "https://api.hetzner.cloud/v1"
+_ZONE_SECONDS = 600
 
 
 def call(method: str, path: str, body: object = None) -> Any:
@@ -30,13 +33,27 @@ def call(method: str, path: str, body: object = None) -> Any:
 def zone_of(name: str) -> Any:
     while "." in name:
         if zones := call("GET", f"/zones?{urlencode({'name': name})}")["zones"]:
-            return zones[0]
+            return {field: zones[0][field] for field in ("id", "name", "ttl")}
         name = name.partition(".")[2]
-    sys.exit("the token's project has no zone with this name")
+    sys.exit("the token's project has no zone with this name. Leave it out with dns_failover_names")
+
+
+def _cached_zone_of(name: str) -> Any:
+    """Otherwise most requests would be for zones. The cache expires, because a zone may be created again."""
+    if "RUNTIME_DIRECTORY" not in os.environ:
+        return zone_of(name)
+    file = Path(os.environ["RUNTIME_DIRECTORY"], f"zone-{name}")
+    with contextlib.suppress(OSError, ValueError):
+        if 0 <= time.time() - file.stat().st_mtime < _ZONE_SECONDS:
+            return json.loads(file.read_text())
+    zone = zone_of(name)
+    with contextlib.suppress(OSError):
+        file.write_text(json.dumps(zone))
+    return zone
 
 
 def main(action: str, name: str, record_type: str, address: str = "", _ttl: str = "") -> None:
-    zone = zone_of(name.removeprefix("*."))
+    zone = _cached_zone_of(name.removeprefix("*."))
     path, label = f"/zones/{zone['id']}/rrsets", name.removesuffix(zone["name"]).rstrip(".") or "@"
     rrsets = call("GET", f"{path}?{urlencode({'name': label, 'type': record_type})}")["rrsets"]
     records = rrsets[0]["records"] if rrsets else []

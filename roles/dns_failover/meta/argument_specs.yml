@@ -23,6 +23,10 @@ argument_specs:
         type: dict
         default: {}
         description: The public addresses of each load balancer. Health checks use the first.
+      dns_failover_private_checks:
+        type: bool
+        default: false
+        description: Check the hosts' private addresses, if a firewall closes port 80 on the public ones.
       dns_failover_port:
         type: int
         default: 8407

@@ -11,4 +11,5 @@ __dns_failover_settings:
   addresses: "{{ dns_failover_hosts }}"
   names: "{{ (dns_failover_names or all_public_names | default(public_names)) | map('lower') }}"
   health_path: "{{ haproxy_health_path }}"
+  private_checks: "{{ dns_failover_private_checks | bool }}"
   secrets: "{{ dns_failover_secrets }}"

@@ -1,10 +1,12 @@
 """DNS failover: votes, changes of records, preflight, and the requests of the providers' drivers."""
 
+import os
 import socket
+from collections import Counter
 
 import pytest
 
-from bulkhead.node.load_balancers import dns_lookup
+from bulkhead.node.load_balancers import dns_failover, dns_lookup
 from bulkhead.node.load_balancers.cloud import CloudError
 from bulkhead.node.load_balancers.dns_failover import DOWN, DRAINED, UP, DnsFailover
 from bulkhead.node.load_balancers.dns_records import reconcile
@@ -48,17 +50,21 @@ def test_driver_that_changes_nothing_is_reported(output):
     assert NAME in state["error"]
 
 
-def simulate(observed, seconds=60, cut=(), offline=""):
+def simulate(observed, seconds=60, cut=(), offline="", names=(NAME,), intercept=lambda _name, _now: None):
     """The zone after some rounds. `cut`: pairs that cannot reach each other. `offline`: from the provider."""
 
     def fail(_arguments):
         raise CloudError("timed out")
 
-    zone, settings = Zone({A, B, C}), {"peers": {}, "port": 0, "names": [NAME], "addresses": ADDRESSES}
+    def driver(arguments):
+        intercept(arguments[1], now)
+        return zone(arguments)
+
+    zone, settings = Zone({A, B, C}), {"peers": {}, "port": 0, "names": names, "addresses": ADDRESSES}
     hosts = {name: DnsFailover(settings | {"host": name}) for name in ADDRESSES}
     for now in range(-30, seconds, 2):
         for name, host in hosts.items():
-            host._driver = fail if name in offline else zone
+            host._driver = fail if name in offline else driver
             reached = [other for other in hosts if now < 0 or {name, other} not in map(set, cut)]
             states = {other: UP if other in reached else DOWN for other in hosts}
             reports = {other: hosts[other].report() for other in reached if other != name}
@@ -83,6 +89,47 @@ def test_one_broken_link_changes_nothing():
 
 def test_next_host_takes_over_if_the_first_cannot_reach_the_provider():
     assert simulate({"c": DOWN}, offline="a") == {A, B}
+
+
+def test_unmanaged_name_costs_one_call_a_minute():
+    calls = Counter()
+
+    def intercept(name, _now):
+        calls[name] += 1
+        if name != NAME:
+            raise CloudError("no such zone")
+
+    assert simulate({"c": DOWN}, 3600, names=["other.example", NAME], intercept=intercept) == {A, B}
+    assert all(60 <= count < 70 for count in calls.values()), calls
+
+
+def test_failover_waits_for_a_rate_limit():
+    refused = []
+
+    def intercept(_name, now):
+        if 0 <= now < 300:
+            refused.append(now)
+            raise CloudError("`list` exited with 1: HTTP 429: slow down")
+
+    names = [f"{number}.{NAME}" for number in range(5)]
+    assert simulate({"c": DOWN}, 360, names=names, intercept=intercept) == {A, B}
+    assert len(refused) == 5 * len(ADDRESSES)
+
+
+@pytest.mark.parametrize(
+    ("responding", "private_checks", "is_reported"),
+    [(("10.",), False, True), (("10.",), True, False), (("10.", B), False, False), ((), False, False)],
+)
+def test_closed_public_port_is_reported(monkeypatch, responding, private_checks, is_reported):
+    monkeypatch.setattr(
+        dns_failover, "check", lambda address, _: UP if address.startswith(responding) else DOWN
+    )
+    report = {"ballot": {}, "records": dns_failover.UNKNOWN}
+    monkeypatch.setattr(dns_failover.PeerGroup, "poll", lambda _, peers: dict.fromkeys(peers, report))
+    settings = {"host": "c", "port": 0, "health_path": "/", "private_checks": private_checks}
+    peers = {host: f"10.0.0.{number}" for number, host in enumerate(ADDRESSES)}
+    host = DnsFailover(settings | {"peers": peers, "addresses": ADDRESSES})
+    assert ["port 80" in host.run_round(now)["error"] for now in range(3)] == [False, False, is_reported]
 
 
 @pytest.mark.parametrize(("records", "expected"), [([A, B], True), ([B], False), (["127.0.1.1"], True)])
@@ -158,3 +205,16 @@ def test_hetzner(monkeypatch, capsys):
         ("POST", "/zones/7/rrsets/shop/A/actions/remove_records", {"records": [{"value": A}]}),
     ]
     assert capsys.readouterr().out == f"{A} 300\n{C} 300\n"
+
+
+@pytest.mark.parametrize("driver", [cloudflare, hetzner])
+def test_zone_is_looked_up_again_if_its_cache_is_stale_or_truncated(driver, monkeypatch, tmp_path):
+    zones = iter("123")
+    monkeypatch.setenv("RUNTIME_DIRECTORY", str(tmp_path))
+    monkeypatch.setattr(driver, "zone_of", lambda _: next(zones))
+    assert driver._cached_zone_of(NAME) == driver._cached_zone_of(NAME) == "1"
+    (file,) = tmp_path.iterdir()
+    os.utime(file, (0, 0))
+    assert driver._cached_zone_of(NAME) == "2"
+    file.write_text("")
+    assert driver._cached_zone_of(NAME) == "3"

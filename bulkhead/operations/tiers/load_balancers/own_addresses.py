@@ -130,7 +130,9 @@ class OwnAddressService(Service):
         change = "return to" if published else "leave"
         report(f"waiting for it to {change} DNS")
         if not (result := poll_until(ttls, seconds=DNS_SECONDS, poll_seconds=3)):
-            raise FailedError(f"{host} did not {change} DNS within {DNS_SECONDS} s.", hint=DNS_LOG)
+            errors = {node.dns_failover.get("error") for node in self._hosts.inspect().values()}
+            causes = "".join(f"\n  DNS failover: {error}" for error in sorted(filter(None, errors)))
+            raise FailedError(f"{host} did not {change} DNS within {DNS_SECONDS} s.{causes}", hint=DNS_LOG)
         return max(result)
 
     def _wait_for_notice(self, change: str, report: Report) -> None:
