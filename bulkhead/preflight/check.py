@@ -22,6 +22,7 @@ from bulkhead.preflight import (
     load_balancers,
     names,
     object_stores,
+    operators,
     pools,
     secrets,
     settings,
@@ -35,6 +36,7 @@ _TIER_MODULES = [f"bulkhead.preflight.{tier.group}" for tier in CONVERGE_ORDER]
 RULES = (
     variables.check,
     names.check,
+    operators.check,
     groups.check,
     addresses.check,
     pools.check,

@@ -1,5 +1,6 @@
 """Which logins are accepted and refused. Needs disposable hosts."""
 
+import json
 import os
 import subprocess
 from collections.abc import Iterator
@@ -8,7 +9,7 @@ from pathlib import Path
 import pytest
 import testinfra.host
 
-from tests.scenario import wait_until
+from tests.scenario import converge, wait_until
 
 testinfra_hosts = ["ansible://base1"]
 state = Path(os.environ["BULKHEAD_STATE"])
@@ -35,6 +36,28 @@ def test_former_operator_cannot_log_in() -> None:
     refused = ssh("former", "true")
     assert refused.returncode == 255
     assert "Permission denied" in refused.stderr
+
+
+def test_converge_keeps_the_access_that_it_uses(tmp_path: Path) -> None:
+    def converge_as_ada(*keys: str, **variables: object) -> subprocess.CompletedProcess[str]:
+        variables |= {
+            "ansible_user": "ada",
+            "base_operators": [{"name": "ada", "keys": keys}] if keys else [],
+        }
+        return converge("base", "--limit=base2", "--extra-vars", json.dumps(variables))
+
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", tmp_path / "other"], check=True)
+    own, other = (state / "ssh_key.pub").read_text(), (tmp_path / "other.pub").read_text()
+    assert converge_as_ada(own, other).returncode == 0
+    for loss, result in {
+        "its key SHA256:": converge_as_ada(other),
+        "sudo": converge_as_ada(base_former_operators=[]),
+        "its account": converge_as_ada(own, base_former_operators=["ada"]),
+    }.items():
+        assert result.returncode != 0
+        assert f"ada would lose {loss}" in " ".join(result.stdout.split())
+    assert converge_as_ada(own).returncode == 0
+    assert ssh("ada", "sudo cat .ssh/authorized_keys", node="base2").stdout == own
 
 
 def test_root_cannot_log_in_even_with_an_authorized_key(host: testinfra.host.Host) -> None:

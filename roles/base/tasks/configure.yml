@@ -13,7 +13,7 @@
       - path: /var/lib/bulkhead/version
         content: "{{ __base_version }}\n"
         mode: "0644"
-      - path: /etc/sudoers.d/bulkhead-operators
+      - path: "{{ __base_sudoers }}"
         template: sudoers.j2
         mode: "0440"
         validate: visudo -cf %s

@@ -1,4 +1,12 @@
 ---
+- name: Check that this connection keeps its access
+  operator_access:
+    operators: "{{ base_operators }}"
+    former_operators: "{{ base_former_operators }}"
+    sudoers: "{{ __base_sudoers }}"
+  when: base_operators | length > 0 or base_former_operators | length > 0 or 'operators' in __base_host.stdout_lines
+  tags: [covered]  # by the checks of the accounts, keys and files: if those are unchanged, no access is lost
+
 - name: Create operator accounts and lock former operators
   ansible.builtin.user:
     name: "{{ item.0 }}"

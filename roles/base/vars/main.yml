@@ -24,6 +24,7 @@ __base_look: |
   test $(( effective >> 25 & 1 )) -eq 1 && echo own-clock
   test "$(uname -n)" = {{ inventory_hostname | quote }} && echo own-name
   test -e {{ __base_hosts_template }} && echo hosts-template
+  grep -qs NOPASSWD {{ __base_sudoers }} && echo operators
   dpkg-query --show --showformat='${db:Status-Status} ${Package} ${Provides}\n' \
     | grep '^installed .*time-daemon' | grep -qv ' systemd-timesyncd ' && echo other-time-daemon
   test -e /etc/systemd/system/sysinit.target.wants/systemd-timesyncd.service && echo timesyncd-enabled
@@ -46,6 +47,7 @@ __base_hosts_files: >-
 # not listen there and could not connect to itself.
 __base_loopback_name: "{{ '127[.]0[.]1[.]1\\s' if 'own-name' in __base_host.stdout_lines else '' }}"
 
+__base_sudoers: /etc/sudoers.d/bulkhead-operators
 __base_former_keys: >-
   {{ base_former_operators | map('regex_replace', '^(.*)$', '/home/\1/.ssh/authorized_keys') }}
 

@@ -3,5 +3,5 @@
 base_operators:
   - name: ada
     keys:
-      - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExampleExa ada@example.org
+      - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExampleE ada@example.org
 base_former_operators: []
