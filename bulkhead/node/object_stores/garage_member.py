@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import json
 import os
 import subprocess
@@ -21,6 +22,7 @@ from bulkhead.node.object_stores.probe import object_store
 
 IMPORTED = Path("/var/lib/bulkhead/uploads-imported")
 SETTLE_SECONDS = 3
+_HOLD_SECONDS = 20  # less than the timeouts of S3 clients and of pools
 _CONFIG = Path("/etc/garage.toml")
 _ALONE_CONFIG = Path("/etc/garage/alone.toml")
 
@@ -38,6 +40,7 @@ def main(arguments: list[str]) -> int:
     add("verify", help="fail if `apply` has work to do")
     add("wait", help="wait until this member accepts the application's key")
     add("revoke", help="revoke the application's old keys")
+    add("hold", help=f"hold requests until `restart --at-once`, for up to {_HOLD_SECONDS} s")
     add("restart", help="restart Garage, if the others can spare it").add_argument(
         "--at-once", action="store_true"
     )
@@ -70,6 +73,7 @@ def run(garage: Garage, args: argparse.Namespace) -> None:
         "verify": lambda: verify(garage),
         "wait": lambda: setup.retry(partial(setup.verify, garage)),
         "revoke": lambda: setup.revoke(garage),
+        "hold": lambda: _hold_until(int(time.time()) + _HOLD_SECONDS),
         "restart": lambda: restart_at_once(garage) if args.at_once else restart(garage),
         "serve-alone": lambda: _serve_alone(garage),
         "restore-quorum": lambda: _restore_quorum(garage),
@@ -118,15 +122,32 @@ def _restore_quorum(garage: Garage) -> None:
     print("restored the quorum")
 
 
+def _hold_until(timestamp: int) -> None:
+    with contextlib.suppress(OSError):  # a proxy that is not running has no requests
+        watch.set_proxy_variables(held_until=timestamp)
+
+
 def restart_at_once(garage: Garage) -> None:
     try:
         garage.peers()  # it has started with the new secret already
-    except GarageError:
-        # A clean stop takes up to 10 s, during which no member would serve. Every write is on disk.
-        _systemctl("kill", "--signal=KILL", "garage")
+    except OSError as error:
+        if isinstance(error, GarageError):
+            # A clean stop takes up to 10 s, during which no member would serve. Every write is on disk.
+            _systemctl("kill", "--signal=KILL", "garage")
         _systemctl("restart", "garage")
-    except OSError:
-        _systemctl("restart", "garage")
+        with contextlib.suppress(OSError):  # the role's next tasks wait longer, and report the cause
+            setup.retry(partial(_reconnect, garage), seconds=_HOLD_SECONDS)
+    _hold_until(0)
+
+
+def _reconnect(garage: Garage) -> None:
+    """Raises OSError until this member has a quorum."""
+    for peer in garage.peers():
+        if not peer.is_up and peer.name in garage.members:
+            with contextlib.suppress(GarageError):  # the third member may be enough
+                garage.connect(peer.name, peer.id)
+    if not garage.has_quorum():
+        raise GarageError(f"{garage.name} has no quorum")
 
 
 def restart(garage: Garage) -> None:

@@ -26,6 +26,15 @@ DAY_SECONDS = 86400
 DISCONNECT = "ss --kill --no-header --tcp state established state close-wait dst"
 
 
+def set_proxy_variables(**variables: int) -> None:
+    commands = ";".join(f"set var proc.{name} int({value})" for name, value in variables.items())
+    with socket.socket(socket.AF_UNIX) as proxy:
+        proxy.settimeout(SILENT_SECONDS)
+        proxy.connect(PROXY_SOCKET)
+        proxy.sendall(f"experimental-mode on;{commands}\n".encode())
+        proxy.makefile().read()
+
+
 class Link:
     """Polls another member's health through its proxy."""
 
@@ -90,18 +99,12 @@ class Watch:
             garage.repair({"scrub": "start"})  # replaces blocks that were truncated meanwhile
         self._was_low = free < garage.reserved_bytes
         others = (link.free_bytes if link.status == OK else None for link in self._links.values())
-        variables = {
-            "free_bytes": free,
-            "full": int(is_full([free, *others], garage.reserved_bytes)),
-            "alone": int(ALONE.exists()),
-            "checked_until": int(time.time()) + VALID_SECONDS,
-        }
-        commands = ";".join(f"set var proc.{name} int({value})" for name, value in variables.items())
-        with socket.socket(socket.AF_UNIX) as proxy:
-            proxy.settimeout(SILENT_SECONDS)
-            proxy.connect(PROXY_SOCKET)
-            proxy.sendall(f"experimental-mode on;{commands}\n".encode())
-            proxy.makefile().read()
+        set_proxy_variables(
+            free_bytes=free,
+            full=int(is_full([free, *others], garage.reserved_bytes)),
+            alone=int(ALONE.exists()),
+            checked_until=int(time.time()) + VALID_SECONDS,
+        )
 
     def remove_abandoned_uploads(self) -> None:
         garage = Garage(seconds=3600)  # it scans the bucket

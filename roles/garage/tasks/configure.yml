@@ -25,6 +25,10 @@
         template: garage.toml.j2
         mode: "0644"
         notify: Restart Garage's members one at a time
+      - path: /etc/garage/hold.lua
+        source: "{{ role_path }}/files/hold.lua"
+        mode: "0644"
+        notify: Reload garage-proxy
       - path: /etc/garage/haproxy.cfg
         template: haproxy.cfg.j2
         mode: "0644"
