@@ -279,7 +279,7 @@ def test_both_survive_the_primary_host_and_it_catches_up():
     assert on(victim, "cat /srv/shop/current/app/edition /srv/blog/current/app/edition").split() == ["0", "1"]
 
 
-@pytest.mark.step(name="upkeep")
+@pytest.mark.step(name="rotation")
 def test_rotation_loses_no_request_and_waits_for_a_command_with_the_old_login():
     def logins():
         query = "SELECT rolname FROM pg_roles WHERE rolcanlogin AND rolname ~ '^(shop|blog)'"
@@ -298,7 +298,7 @@ def test_rotation_loses_no_request_and_waits_for_a_command_with_the_old_login():
     store("blog")
 
 
-@pytest.mark.step(name="upkeep")
+@pytest.mark.step(name="rotation")
 def test_second_converge_changes_nothing():
     assert re.search(r"Nothing to do|\b0 changed", bulkhead("converge"))
 
