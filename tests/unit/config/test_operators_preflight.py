@@ -2,6 +2,7 @@
 
 import pytest
 
+from bulkhead.config import secrets
 from bulkhead.preflight import operators
 from bulkhead.preflight.cluster import Cluster
 
@@ -38,8 +39,9 @@ def test_refused(key):
 
 
 def test_private_key_is_not_shown():
-    (problem,) = problems("BEGIN OPENSSH PRIVATE KEY hunter2")
-    assert "hunter2" not in repr(problem)
+    key = secrets.authority_key()
+    (problem,) = problems(key)
+    assert not any(line in repr(problem) for line in key.splitlines())
 
 
 def test_root_needs_another_account():
