@@ -203,6 +203,7 @@
         {{ ['--systemd=always', '--pids-limit=32768', '--cap-add=NET_ADMIN,NET_RAW,SYS_ADMIN,SYS_NICE']
            + (['--cgroupns=private'] if lab_podman_version is version('4.4', '<') else [])
            + (['--volume=' ~ lab_container ~ '.disk:/disk'] if lab_disk_megabytes is defined else [])
+           + (['--env=LAB_COPY_LIBRARIES=1'] if 'load_balancers' in group_names else [])
            + (['--sysctl'] | product(lab_sysctls | default([])) | map('join', '=') | list)
            + ['localhost/bulkhead-' ~ lab_image | default('node') ~ ':latest']
            + ['sh', '-c', lookup('ansible.builtin.file', playbook_dir ~ '/boot'), 'boot']
@@ -289,20 +290,6 @@
       ansible.builtin.command:
         cmd: podman start {{ lab_container }}
       when: lab_status != 'paused'
-      changed_when: true
-
-    # keepalived forks for each check, which locks every library that it has mapped. If a busy host that shares the
-    # image's file holds that lock, advertisements are late and the VIPs fail over. A write-mode open copies it.
-    - name: Give load balancers their own copies of the libraries
-      ansible.builtin.command:
-        argv:
-          - podman
-          - exec
-          - "{{ lab_container }}"
-          - sh
-          - -ec
-          - 'for file in /usr/lib/*-linux-gnu/*.so.*; do : >>"$file"; done'
-      when: lab_status == 'absent' and 'load_balancers' in group_names
       changed_when: true
 
 # Waits for all hosts, because an interrupted run may have started some. One process does it, which is fast if all are
