@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import re
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,6 +19,8 @@ from tests.trees import Words
 # The application's uid, as set in inventories/shared.
 USER = 640
 AS_THE_APPLICATION = f"setpriv --reuid={USER} --regid={USER} --clear-groups"
+# Git writes to read-only files. After a restart, Linux's nfsd checks their mode again (do_open_fhandle).
+READ_ONLY_FILE_LOST = r"state recovery failed for open file \S*tmp_\w+, error = -13"
 
 
 def ssh_configuration() -> Path:
@@ -117,6 +120,9 @@ def writing(node: Node, program: str, *words: str) -> Iterator[Writer]:
         wait_until(lambda: writer.host.run(f"test -s {writer.log}").rc == 0, 60, f"{writer.unit} writes")
         yield writer
         assert writer.host.run(f"systemctl is-active {writer.unit}").rc == 0, "the writer got an error"
+        if failed := writer.host.run(f"cat {writer.log}.failed").stdout.split():
+            lost_files = re.findall(READ_ONLY_FILE_LOST, writer.host.check_output("dmesg"))
+            assert len(failed) <= len(lost_files), f"pushes failed for an unknown reason: {failed}"
     finally:
         writer.host.run(f"systemctl stop {writer.unit}")
 
