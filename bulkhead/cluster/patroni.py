@@ -80,6 +80,8 @@ class Watch:
     clones: Mapping[str, tuple[int, int | None]] = field(default_factory=dict)  # bytes copied, and the total
     quorum: Quorum | None = None  # known while the cluster has no primary
     importing: str = ""  # an unfinished import: copied, or switched after the cutover
+    collations: Mapping[str, str] = field(default_factory=dict)  # by database
+    stale_collations: tuple[str, ...] = ()  # databases whose indexes were built with another version of ICU
 
 
 @dataclass(frozen=True)
@@ -121,6 +123,8 @@ def _watch(report: Mapping[str, Any]) -> Watch:
         clones={name: (done, total) for name, (done, total) in report.get("clones", {}).items()},
         quorum=_quorum(last) if last else None,
         importing=str(report.get("import", "")),
+        collations={name: collation for name, collation, _ in report.get("collations", ())},
+        stale_collations=tuple(name for name, _, is_stale in report.get("collations", ()) if is_stale),
     )
 
 

@@ -14,6 +14,7 @@ from bulkhead.config.checks import Checks
 from bulkhead.config.defaults import completed
 from bulkhead.config.files import FilesDirectory, Media, Static
 from bulkhead.config.forms import (
+    Collation,
     Command,
     CronTime,
     ExtensionName,
@@ -159,6 +160,11 @@ class Application(Model):
     )
     extensions: tuple[ExtensionName, ...] = Field(
         (), description="PostgreSQL extensions that the application's database needs, such as `pg_trgm`."
+    )
+    collation: Collation | None = Field(
+        None,
+        description="How a new database [sorts text](databases.md#sort-order): `und` for most languages, or "
+        "a language tag such as `sv`. Default: `C`, by code point.",
     )
     pooling: Literal["transaction"] | None = Field(
         None,

@@ -44,6 +44,9 @@ PackageName = Annotated[str, form(r"[a-z0-9][a-z0-9+.-]+", "a Debian package nam
 ExtensionName = Annotated[
     str, form(r"[a-z_][a-z0-9_-]*", "the name of a PostgreSQL extension, such as pg_trgm", 63)
 ]
+Collation = Annotated[
+    str, form(r"C|[a-z]{2,3}(-[A-Za-z0-9]{1,8})*", "und, C or a language tag such as sv or de-AT", 64)
+]
 CronTime = Annotated[
     str, form(r"[0-9*/,-]+( [0-9*/,-]+){4}", "five fields: minute hour day month weekday", 128)
 ]

@@ -122,6 +122,8 @@ class Code(Enum):
     postgres_replica_misrouted = WARNING, DB, "A load balancer routes reads to the wrong members"
     postgres_disk_full = CRITICAL, DB, "The primary's disk is too full for writes"
     postgres_no_sync_standby = WARNING, DB, "New commits are on one host only"
+    postgres_collation_outdated = WARNING, DB, "ICU has changed, so indexes on text must be rebuilt"
+    postgres_collation_differs = NOTICE, DB, "A database does not have the description's `collation`"
     postgres_restart_pending = WARNING, DB, "Changed settings need a restart of PostgreSQL"
     postgres_import_unfinished = WARNING, DB, "An import is waiting for its cutover"
     postgres_import_cleanup_due = WARNING, DB, "An import is waiting for `db.import --finish`"

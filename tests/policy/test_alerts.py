@@ -35,6 +35,7 @@ NO_ALERT = {
         Code.cloud_target_missing,
         Code.cloud_target_unhealthy,
     ),
+    "Follows only an upgrade to the next release of Debian.": (Code.postgres_collation_outdated,),
     "No one would receive it.": (Code.monitor_no_receiver,),
     "Affects only operations, which refuse to start and say why.": (Code.haproxy_api_unresponsive,),
     "Its effects have alerts: ServerDown, ServerDrained, ReplicationStopped or PoolErrors.": (

@@ -52,6 +52,10 @@ SWITCHED_PER_SECOND = """
     SELECT pg_size_bytes(current_setting('wal_segment_size')) / nullif(setting::numeric, 0) FROM pg_settings
     WHERE name = 'archive_timeout' AND current_setting('archive_mode') <> 'off'"""
 
+# The columns differ between PostgreSQL's versions.
+_DEFAULT_COLLATION = """
+    SELECT coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale', datcollate::text)
+    FROM pg_database AS d WHERE datname = current_database()"""
 COLLATIONS = """
     SELECT DISTINCT format('%I.%I', n.nspname, l.collname)
     FROM pg_attribute AS a JOIN pg_collation AS l ON l.oid = a.attcollation
@@ -87,14 +91,15 @@ def common(side: Side) -> dict[str, Any]:
         "sender_timeout_seconds": int(settings["wal_sender_timeout"]) / 1000,
         "receiver_timeout_seconds": int(settings["wal_receiver_timeout"]) / 1000,
         "extensions": [name for (name,) in side.rows("SELECT extname FROM pg_extension ORDER BY 1")],
+        "collation": side.value(_DEFAULT_COLLATION),
         "slots": {name: side.slot(name) for name in (FORWARD, BACK)},
         "subscriptions": {name: enabled for _, name, enabled, _ in side.rows(OURS)},
     }
 
 
 def of_source(side: Side) -> dict[str, Any]:
-    encoding, collation, size = side.rows(
-        "SELECT pg_encoding_to_char(encoding), datcollate, pg_database_size(oid) FROM pg_database"
+    encoding, size = side.rows(
+        "SELECT pg_encoding_to_char(encoding), pg_database_size(oid) FROM pg_database"
         " WHERE datname = current_database()"
     )[0]
     return {
@@ -107,7 +112,6 @@ def of_source(side: Side) -> dict[str, Any]:
         ),
         "user": side.value("SELECT current_user"),
         "encoding": encoding,
-        "collation": collation,
         "size": size,
         "tables": [[table.name, table.size_bytes] for table in side.tables()],
         "unidentified": [name for (name,) in side.rows(UNIDENTIFIED)],

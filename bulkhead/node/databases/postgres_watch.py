@@ -66,6 +66,10 @@ IMPORTS = """
     SELECT EXISTS (SELECT FROM pg_db_role_setting AS r WHERE r.setdatabase = s.subdbid
                    AND 'default_transaction_read_only=on' = ANY (r.setconfig))
     FROM pg_subscription AS s WHERE subname = 'bulkhead_import'"""
+_COLLATIONS = """
+    SELECT datname, CASE datlocprovider WHEN 'i' THEN datlocale ELSE 'C' END,
+           datcollversion <> pg_database_collation_actual_version(oid)
+    FROM pg_database WHERE NOT datistemplate ORDER BY 1"""
 
 # Patroni, etcd or the primary may be down or send an incomplete response.
 EXPECTED = (
@@ -189,7 +193,7 @@ def last_error() -> str:
 
 
 def known_to_leader(members: list[dict[str, Any]]) -> dict[str, Any]:
-    """The active side of an unfinished import, and the copied and total bytes of each running clone."""
+    """The active side of an unfinished import, the progress of each clone, and the collations."""
     names = {member["host"]: member["name"] for member in members}
     session = psycopg2.connect(host="/run/postgresql", dbname="postgres", user="postgres")
     try:
@@ -198,7 +202,8 @@ def known_to_leader(members: list[dict[str, Any]]) -> dict[str, Any]:
             imports = ["copied" if closed else "switched" for (closed,) in cursor]
             cursor.execute(CLONES)
             clones = {names[host]: [done, total] for host, done, total in cursor if host in names}
-            facts = {"clones": clones, "import": "".join(imports)}
+            cursor.execute(_COLLATIONS)
+            facts = {"clones": clones, "import": "".join(imports), "collations": cursor.fetchall()}
             return {name: value for name, value in facts.items() if value}
     finally:
         session.close()

@@ -54,6 +54,9 @@ OMITTED = {
 OUTSIDE_EXTENSIONS = """
     SELECT {column} FROM {catalog} AS o WHERE NOT EXISTS (
         SELECT FROM pg_depend WHERE classid = o.tableoid AND objid = o.oid AND deptype = 'e')"""
+_COLLATION = """
+    SELECT CASE datlocprovider WHEN 'i' THEN datlocale ELSE 'C' END FROM pg_database
+    WHERE datname = current_database()"""
 RELATIONS = "SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('f', 'v', 'm')"
 
 
@@ -101,6 +104,7 @@ def inspect(database: str, socket: str = LIVE_SOCKET) -> dict[str, Any]:
                 " UNION SELECT slot_name FROM pg_replication_slots WHERE database = current_database()"
             ),
             "migrations": _migrations(server),
+            "collation": server.column(_COLLATION)[0],
         }
 
 
@@ -140,13 +144,15 @@ def export(database: str, socket: str, privileged: Sequence[str]) -> list[str]:
     return omitted
 
 
-def prepare(extensions: Sequence[Sequence[str]]) -> None:
+def prepare(extensions: Sequence[Sequence[str]], collation: str = "C") -> None:
     """Creates the empty database with these extensions (name, schema), and the login that loads it."""
     clean()
     with session() as server:
         server.run("CREATE ROLE {} LOGIN", INCOMING)
         _set_login_rules(server, present=True)
-        server.run("CREATE DATABASE {0} OWNER {0} ENCODING 'UTF8' TEMPLATE template0", INCOMING)
+        create = "CREATE DATABASE {0} OWNER {0} ENCODING 'UTF8' TEMPLATE template0"
+        locale = "" if collation == "C" else " LOCALE_PROVIDER icu ICU_LOCALE {1}"
+        server.run(create + locale, INCOMING, collation)
     with session(INCOMING) as incoming:
         for name, schema in extensions:
             if schema != "pg_catalog":

@@ -90,6 +90,8 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
         decide(settings, description)
     if extensions := _extensions(layout, settings):
         description.application["extensions"] = Line(extensions)
+    description.application["collation"] = Line("und", "sorts adam, Émile, Zoe; hard to change later")
+    description.application["pools"] = Line({"web": {"max_body_megabytes": 100}}, "the largest upload")
     _unread(settings, module, description)
     overlay.decide(layout, module or "settings", description)
     return description

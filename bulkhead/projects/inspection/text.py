@@ -17,7 +17,7 @@ _ORDER = (
     *("name", "source", "ref", "directory", "overlay", "requirements", "python", "wsgi", "asgi", "celery"),
     *("environment", "secrets", "aliases", "checks", "packages", "build_packages", "frontends", "build"),
     *("migrate", "extensions", "static", "media", "writable", "cache", "job_queue", "queues", "processes"),
-    *("timers", "hold_reads"),
+    *("timers", "hold_reads", "collation", "pools"),
 )
 
 

@@ -55,6 +55,8 @@ def test_staging_gets_the_data_and_its_workers_stay_stopped(
         )
         output = staging.bulkhead(*COPY, "--yes")
         wait_until(lambda: REAL in staging.mails("web", started), 60, "the application reads the new data")
+    swedish = "SELECT 'adam' < 'Zoe' AND 'Zoe' < 'Åsa'"
+    assert staging.sql(swedish) == "t"
     assert "shop.0002_hotfix" in output
     assert "shop.0002_feature" in output
     assert "bulkhead --environment staging undrain db1" in output

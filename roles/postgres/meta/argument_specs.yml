@@ -80,6 +80,10 @@ argument_specs:
             elements: str
             required: true
             description: Addresses from which the role can log in, including load balancers in between.
+          collation:
+            type: str
+            default: C
+            description: An ICU language tag, or C for code points. An existing database keeps its own.
           extensions:
             type: list
             elements: str

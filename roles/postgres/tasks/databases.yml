@@ -68,7 +68,17 @@
   no_log: true
   tags: covered
 
-# The loop omits the passwords, so that this task needs no no_log.
+- name: List the databases
+  community.postgresql.postgresql_query:
+    login_unix_socket: /run/postgresql
+    login_db: postgres
+    query: SELECT datname FROM pg_database
+  become: true
+  become_user: postgres
+  register: __postgres_existing
+  tags: covered
+
+# The loop omits the passwords, so that this task needs no no_log. PostgreSQL cannot change a database's collation.
 - name: Create the databases
   community.postgresql.postgresql_db:
     login_unix_socket: /run/postgresql
@@ -76,6 +86,13 @@
     owner: "{{ item.value }}"
     encoding: UTF8
     template: template0
+    locale_provider: "{{ 'icu' if __postgres_sets_locale else omit }}"
+    icu_locale: "{{ __postgres_collation if __postgres_sets_locale else omit }}"
+  vars:
+    __postgres_collation: >-
+      {{ (postgres_databases | selectattr('name', '==', item.key) | first).collation | default('C') }}
+    __postgres_sets_locale: >-
+      {{ __postgres_collation != 'C' and {'datname': item.key} not in __postgres_existing.query_result }}
   become: true
   become_user: postgres
   loop: "{{ postgres_databases | items2dict(key_name='name', value_name='owner') | dict2items }}"

@@ -122,11 +122,13 @@ class Run:
         self.target.primary = Host("db1", "", "", {})
         self.target.workers = [Host("worker1", "", "", {})]
 
-    def fails(self) -> Error:
+    def fails(self, **options: bool) -> Error:
         plan = CopyPlan("db2", moment_of(0), Backup("", "", 0, 0, 0), Order("", "", "", ""), {})
         operation = Operation(inventory("staging"), "db.copy")
         with pytest.raises(Error) as caught:
-            fill.Fill(operation, self.source, self.target, plan, lambda _event, **_: None).run(EMPTY)
+            fill.Fill(operation, self.source, self.target, plan, lambda _event, **_: None, **options).run(
+                EMPTY
+            )
         return caught.value
 
 
@@ -157,3 +159,10 @@ def test_copy_that_cannot_be_deleted_is_reported_after_the_swap(run: Run) -> Non
     run.target.swap.assert_called_once()
     assert error.exit_code == 4
     assert "REMOVE" in error.hint
+
+
+def test_replaced_database_stays_if_its_undo_point_is_not_archived(run: Run) -> None:
+    run.target.swapped_at = 1
+    run.target.archive.side_effect = HostError("db1", "the archive is down")
+    assert run.fails(undoable=True).exit_code == 4
+    run.target.clean.assert_not_called()

@@ -135,6 +135,16 @@ def test_notes_do_not_block_the_import() -> None:
     assert import_checks.notes({"source": {**OLD, "collation": "C.UTF-8"}, "cluster": NEW}) == []
 
 
+@pytest.mark.parametrize(
+    ("locale", "collation"), [("en_US.UTF-8", "und"), ("sv_SE.utf8", "sv-SE"), ("POSIX", "C"), ("da", "da")]
+)
+def test_note_names_the_collation_that_keeps_the_order(locale: str, collation: str) -> None:
+    old = OLD | {"collation": locale}
+    (note,) = import_checks.notes({"source": old, "cluster": NEW | {"collation": "tr"}})
+    assert f"`collation: {collation}`" in note
+    assert not import_checks.notes({"source": old, "cluster": NEW | {"collation": collation}})
+
+
 # A cluster of Bulkhead's with the defaults: 2 GiB, and one forced WAL segment a minute.
 IDLE_CLUSTER = {"wal_retention": {"bytes": 2**31, "bytes_per_second": 2**24 / 60}}
 LARGE_DISKS = Target("forge", "forge", TARGET.addresses, {"db1": 10**13}, {}, "")

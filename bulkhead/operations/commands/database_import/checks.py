@@ -253,12 +253,22 @@ def notes(facts: Facts) -> list[str]:
             "Patroni manages the source, and drops replication slots that it does not know. Unless you "
             "already have, run on the source: patronictl edit-config --set 'ignore_slots=[{type: logical}]'"
         )
-    if old["collation"] not in ("C", "POSIX", "C.UTF-8", "C.utf8"):
+    before, after = _sort_order(old["collation"]), _sort_order(facts["cluster"].get("collation", "C"))
+    if before != after:
         messages.append(
-            f"The source sorts text by {old['collation']}. The cluster sorts it by code point (Z before a), "
-            "unless a column or a query has a COLLATE clause."
+            f"The source sorts text by {old['collation']}, and the cluster by {after}. To keep the order, "
+            f"create the cluster's database with `collation: {before}` first (docs/databases.md#sort-order)."
         )
     return messages
+
+
+def _sort_order(locale: str) -> str:
+    """The `collation` that is closest to a locale of the C library or ICU."""
+    tag = locale.partition(".")[0].partition("@")[0].replace("_", "-")
+    language, _, region = tag.partition("-")
+    if language == "en" and "-" not in region:
+        return "und"
+    return "C" if tag == "POSIX" else tag
 
 
 def not_copied(old: Facts) -> list[str]:

@@ -48,7 +48,7 @@ def operate(operation: Operation, connections: Connections, to: str) -> None:
         # With an absolute time, for the command that repeats an interrupted run.
         operation = replace(operation, name=f"db.restore --to '{plan.moment.typed}'")
         with operation.record(target=plan.order.target) as record:
-            new = fill.Fill(operation, source, target, plan, record).run(old)
+            new = fill.Fill(operation, source, target, plan, record, undoable=True).run(old)
             operation.say(f"To undo this: bulkhead db.restore --to '{moment_of(target.swapped_at).typed}'")
             is_flushed = not inventory.hosts("caches") or clients.clear_cache(inventory, connections, actions)
             for host in target.resume():

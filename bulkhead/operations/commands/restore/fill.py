@@ -197,8 +197,10 @@ class Fill(Replacement):
         target: TargetEnvironment,
         plan: CopyPlan,
         record: ledger.Record,
+        *,
+        undoable: bool = False,
     ) -> None:
-        super().__init__(target, record, load_steps=3)
+        super().__init__(target, record, load_steps=3, undoable=undoable)
         self._operation = operation
         self._source = source
         self._plan = plan
@@ -222,7 +224,7 @@ class Fill(Replacement):
         extensions = privileged_extensions(new, old)
         for name in source.export(plan, list(extensions)):
             steps.note(f"left out: {name}")
-        target.prepare(extensions)
+        target.prepare(extensions, new.collation)
         sent = relay(source.dump(plan), target.load(), self._progress())
         steps.note(f"loaded a compressed dump of {byte_count(sent)}")
         target.adopt()

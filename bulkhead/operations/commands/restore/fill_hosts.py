@@ -58,6 +58,7 @@ class Database:
     trusted: Sequence[str]  # extensions that the database's owner can create
     replication: Sequence[str]  # subscriptions and logical slots
     migrations: Sequence[str]
+    collation: str = "C"  # or an ICU language tag
 
 
 @dataclass(frozen=True)
@@ -227,6 +228,9 @@ class TargetEnvironment(Remote):
         databases = RealDatabases(self._inventory, self._connections, self._actions)
         return databases.back_up_present(self.primary.name, note)
 
+    def archive(self) -> None:
+        RealDatabases(self._inventory, self._connections, self._actions).archive_present(self.primary.name)
+
     def read_dump(self, file: Path, options: str) -> str:
         """The output of a pg_restore that needs only the start of the file, and no database."""
         output = bytearray()
@@ -247,8 +251,10 @@ class TargetEnvironment(Remote):
                     hint="Free space there, or enlarge the disk.",
                 )
 
-    def prepare(self, extensions: Mapping[str, str]) -> None:
-        _step(self._actions, self.primary, "prepare", extensions=list(extensions.items()))
+    def prepare(self, extensions: Mapping[str, str], collation: str = "C") -> None:
+        _step(
+            self._actions, self.primary, "prepare", extensions=list(extensions.items()), collation=collation
+        )
 
     def load(self) -> End:
         return End(self.primary, _as_postgres(LOAD), f"pg_restore in {self.name}")

@@ -28,6 +28,7 @@ class LoadPlan:
     entries: list[str]
     extensions: dict[str, str]  # those that the superuser creates, with their schemas
     backup: bool
+    collation: str = "C"
 
 
 def operate(operation: Operation, connections: Connections, path: Path, *, backup: bool) -> None:
@@ -43,11 +44,15 @@ def operate(operation: Operation, connections: Connections, path: Path, *, backu
         expected = replace(old, bytes=size * EXPANSION, extensions=dump_file.extensions(schema))
         fill.require_loadable(expected, old, target)
         extensions = fill.privileged_extensions(expected, old)
-        plan = LoadPlan(file, dump_file.restorable(contents, extensions.values()), extensions, backup)
+        entries = dump_file.restorable(contents, extensions.values())
+        collation = operation.inventory.application.get("collation") or old.collation
+        plan = LoadPlan(file, entries, extensions, backup, collation)
         workers = [host.name for host in target.workers]
         operation.say(f"Replace the database of {target.name} with {path} ({plural(tables, 'table')})")
         operation.say(f"  backup      {'first, of the current data' if backup else 'none'}")
         operation.say(f"  DELETES     database {target.database} ({byte_count(old.bytes)}), after the load")
+        if collation != old.collation:
+            operation.say(f"  collation   changes from {old.collation} to {collation}")
         if workers:
             operation.say(f"  stops       workers, schedulers and timers on {', '.join(workers)}")
         if not operation.confirm(f"Delete the data of {target.name}?", answer=target.name):
@@ -62,7 +67,7 @@ def operate(operation: Operation, connections: Connections, path: Path, *, backu
 
 class Load(Replacement):
     def __init__(self, target: TargetEnvironment, record: ledger.Record, plan: LoadPlan) -> None:
-        super().__init__(target, record, load_steps=1 + plan.backup)
+        super().__init__(target, record, load_steps=1 + plan.backup, undoable=plan.backup)
         self._plan = plan
 
     def _load(self, _old: Database) -> Database:
@@ -70,7 +75,7 @@ class Load(Replacement):
         if plan.backup:
             self._back_up()
         self._steps.step("load the dump into a new database", host=target.primary.name)
-        target.prepare(plan.extensions)
+        target.prepare(plan.extensions, plan.collation)
         report, checked = self._progress(), time.monotonic()
 
         def watch(sent: int) -> None:

@@ -16,9 +16,12 @@ PROGRESS_SECONDS = 10
 
 
 class Replacement(ABC):
-    """One confirmed run. Whatever happens, it drops the spare database."""
+    """One confirmed run. It drops the spare database, unless that has rows that an undo would need."""
 
-    def __init__(self, target: TargetEnvironment, record: ledger.Record, *, load_steps: int) -> None:
+    def __init__(
+        self, target: TargetEnvironment, record: ledger.Record, *, load_steps: int, undoable: bool = False
+    ) -> None:
+        self._undoable = undoable
         self._target = target
         self._record = record
         self._steps = screen.Steps(load_steps + bool(target.workers) + 1)
@@ -35,7 +38,7 @@ class Replacement(ABC):
             finally:
                 self._release_source()
                 self._clean(
-                    self._target.clean, f"The next run drops the spare database in {self._target.name}."
+                    self._drop_spare, f"The next run drops the spare database in {self._target.name}."
                 )
         except KeyboardInterrupt:
             raise CancelledError(f"Interrupted. {self._state()}", hint=self._hints()) from None
@@ -71,6 +74,12 @@ class Replacement(ABC):
             self._record("swapped")
         if server := target.log_in():
             self._steps.note("the application logs in to the new database", host=server)
+
+    def _drop_spare(self) -> None:
+        if self._undoable and self._target.swapped_at:
+            self._steps.note("archiving the last changes to the replaced database")
+            self._target.archive()
+        self._target.clean()
 
     def _progress(self) -> Callable[[int], None]:
         reported, reported_bytes = time.monotonic(), 0

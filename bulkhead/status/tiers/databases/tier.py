@@ -17,7 +17,7 @@ from bulkhead.status.host_facts import Etcd, EtcdMember, Operations, parse_etcd_
 from bulkhead.status.judge import Judge
 from bulkhead.status.pools import Pool, Seen, in_roles, misplaced, pool_of
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
-from bulkhead.status.tiers.databases import backups, members, screen
+from bulkhead.status.tiers.databases import _collations, backups, members, screen
 from bulkhead.status.tiers.databases.members import leader_of, streams
 
 # On databases, if the application's description asks for it.
@@ -96,6 +96,7 @@ def _parse(response: Response) -> Fields:
 
 
 def _check(judge: Judge) -> Fields:
+    _collations.check(judge)
     has_backups = not upgrade.predates_backups(judge)
     return {
         "database": members.database(judge),
