@@ -8,6 +8,7 @@ from typing import Any
 import yaml
 
 from bulkhead.config import memory, sizes, uploads
+from bulkhead.config.backup_hosts import COPIES_ON_DATABASE_HOSTS
 from bulkhead.config.defaults import completed
 
 HOST_COUNTS = (1, 3)
@@ -64,6 +65,8 @@ def hosts_file(
     # Builds prefer the last host, because the first two store the backups.
     groups = {group: list(hosts) for group in (*groups_for(application), *more_groups)}
     groups["builders"] = list(hosts)[::-1]
+    if len(hosts) > 1:  # without this group, the order of the others would decide
+        groups["backups"] = list(hosts)[:COPIES_ON_DATABASE_HOSTS]
     groups |= {"monitors": list(monitors)} if monitors else {}
     lines = ["---", "all:", "  hosts:"]
     lines += [f"    {name}: {inline(dict(variables))}" for name, variables in hosts.items()]
