@@ -100,6 +100,7 @@ class Environment:
     def _settings(self) -> Iterator[str]:
         yield from ("---", f"environment_name: {self.name}")
         yield "firewall_enabled: true  # only SSH and the site's ports are public"
+        yield "base_unattended_security_updates: true  # the cluster's own services need `bulkhead patch`"
         if self.domains:
             yield f"public_names: {layout.inline(list(self.domains))}"
             yield "acme_enabled: true  # certificates from Let's Encrypt; this accepts its terms of service"

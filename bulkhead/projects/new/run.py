@@ -55,6 +55,7 @@ def operate(request: Request) -> None:
     environment = design.environment(NAME, yaml.safe_load(files[inspection.FILE])["application"])
     files[project_file.NAME] = f'{project.PROJECT_FILE}environment = "{NAME}"\n'
     files[WORKFLOW] = (places.FILES / "templates/project/deploy.yml").read_text()
+    files["ci/patch.yml"] = (places.FILES / "templates/project/patch.yml").read_text()
     with project.created(root, files):
         os.environ["BULKHEAD_PROJECT"] = str(root.resolve())
         design.write(root, environment)

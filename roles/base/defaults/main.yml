@@ -31,8 +31,7 @@ base_kernel_settings:
 # Kernel settings of a tier, added to the above.
 base_kernel_settings_extra: {}
 
-# Automatic security updates. Off, because an update can restart a database at any time. Operators install them
-# (bulkhead patch). Turn it on for hosts that no one maintains.
+# Daily security updates, except for the packages below. `bulkhead new` turns them on.
 base_unattended_security_updates: false
 
 # Packages that are never updated automatically, because their services would restart on all hosts at about the same
@@ -42,7 +41,14 @@ base_never_unattended:
   - etcd-
   - haproxy
   - keepalived
+  - nfs-
+  - nftables
+  - nginx
   - patroni
+  - pgbackrest  # its version must be the same on all hosts
+  - pgbouncer
   - postgresql-
   - rabbitmq-
+  - restic-rest-server
+  - rpcbind
   - valkey

@@ -72,5 +72,7 @@ argument_specs:
       base_never_unattended:
         type: list
         elements: str
-        default: [erlang-, etcd-, haproxy, keepalived, patroni, postgresql-, rabbitmq-, valkey]
+        default:
+          [erlang-, etcd-, haproxy, keepalived, nfs-, nftables, nginx, patroni, pgbackrest, pgbouncer, postgresql-,
+           rabbitmq-, restic-rest-server, rpcbind, valkey]
         description: Prefixes of packages that are never updated automatically.

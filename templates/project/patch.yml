@@ -1,0 +1,47 @@
+---
+# Patches the hosts every week with GitHub Actions. Copy it to .github/workflows/ of your APPLICATION's repository.
+# docs/ci.md lists its variables and secrets. They give root on every host.
+name: Patch
+
+"on":
+  schedule:
+    - cron: "17 9 * * 2"  # Tuesdays, in UTC. Choose a time when somebody is awake
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency: production  # never during a deploy
+
+jobs:
+  patch:
+    runs-on: ubuntu-24.04
+    environment: production
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          repository: ${{ vars.CLUSTER_REPOSITORY }}
+          ssh-key: ${{ secrets.SSH_KEY }}
+          path: cluster
+          persist-credentials: false
+      - name: Install Bulkhead
+        env:
+          BULKHEAD_PACKAGE: ${{ vars.BULKHEAD_PACKAGE }}
+        run: |
+          python3 -m venv "$RUNNER_TEMP/bulkhead"
+          "$RUNNER_TEMP/bulkhead/bin/pip" install --quiet --no-compile "${BULKHEAD_PACKAGE:?}"
+      - name: Patch
+        env:
+          SSH_KEY: ${{ secrets.SSH_KEY }}
+          VAULT_PASSWORD: ${{ secrets.VAULT_PASSWORD }}
+        run: |
+          cd cluster
+          mkdir -p ~/.ssh && cat known_hosts >>~/.ssh/known_hosts
+          eval "$(ssh-agent -s)"
+          trap 'ssh-agent -k >/dev/null; rm -f .vault-password' EXIT
+          printf '%s\n' "${SSH_KEY:?}" | tr -d '\r' | ssh-add -q -
+          (umask 077 && printf '%s\n' "${VAULT_PASSWORD:?}" >.vault-password)
+          unset SSH_KEY VAULT_PASSWORD
+          "$RUNNER_TEMP/bulkhead/bin/bulkhead" --env production status  # stops the job unless it is healthy
+          "$RUNNER_TEMP/bulkhead/bin/bulkhead" --env production patch --yes
