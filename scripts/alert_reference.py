@@ -86,6 +86,7 @@ def alerts() -> dict[str, Alert]:
         for file in sorted(RULES.glob("*.yml"))
         for group in yaml.safe_load(file.read_text())["groups"]
         for rule in group["rules"]
+        if "alert" in rule
     }
 
 

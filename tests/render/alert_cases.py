@@ -103,6 +103,8 @@ CASES = {
     "slowly filling disk": quiet(*free_space(lambda t: (35 - t / 3600) * GIGABYTE), seconds=1500),
     "few inodes": fires("DiskInodesLow", s("node_filesystem_files_free", GIGABYTE)),
     "file system without inodes": quiet(s("node_filesystem_files_free", 0), s("node_filesystem_files", 0)),
+    "unpatched host": fires("PatchDue", s("bulkhead_patch_pending", 1, name="haproxy", host="lb1"), **LONG),
+    "automatic update": quiet(s("bulkhead_patch_pending", between(0, 2 * DAY, 1, None), name="curl"), **LONG),
     "old certificate": fires("CertificateExpiring", *certificate("host", 820, 29)),
     "short-lived certificate": quiet(*certificate("host", 30, 14)),
     "expired certificate": fires("CertificateExpired", *certificate("host", 820, -1), seconds=360),
@@ -175,14 +177,28 @@ CASES = {
     ),
     "server down": fires("ServerDown", s("haproxy_server_status", 1, state="DOWN"), servers("pool_web", 1)),
     "forgotten drain": fires("ServerDrained", s("haproxy_server_status", 1, state="DRAIN")),
-    "no release": fires(
-        "ReleaseMissing",
-        s("bulkhead_release_info", None),
-        s("bulkhead_release_info", 1, release="", host="app1"),
+    "lost release": fires(
+        "ReleaseMissing PoolDown",
+        s("bulkhead_release_info", between(0, 60, 1, None)),
+        s("bulkhead_release_info", between(0, 60, None, 1), release="", host="app1"),
+        servers("pool_web", between(0, 60, 2, 0)),
+        seconds=360,
     ),
-    "second application without a release": fires(
-        "ReleaseMissing",
+    "first deploy": quiet(
+        s("bulkhead_release_info", between(0, 300, None, 1)),
+        s("bulkhead_release_info", between(0, 300, 1, None), release="", host="app1"),
+        *(servers("pool_web", between(0, 360, 0, 2)), s("bulkhead_endpoint_up", between(0, 360, 0, 1))),
+        s("haproxy_server_status", between(0, 360, 1, 0), proxy="pool_web", server="app1", state="DOWN"),
+        s("rabbitmq_detailed_queue_consumers", between(0, 360, 0, 1), queue="default"),
+        s(FAILED, lambda t: min(t, 360)),
+        seconds=780,
+        step=60,
+    ),
+    "second application without a release": quiet(
         s("bulkhead_release_info", 1, release="", host="app1", application="blog"),
+        s("bulkhead_collector_up", 1, collector="release", host="app1", application="blog"),
+        s("bulkhead_endpoint_up", 0, name="public1", host="app1", application="blog"),
+        *(servers("pool_blog.web", 0), s("bulkhead_requests_total", 0, pool="blog.web")),
         s("bulkhead_cache_primary", 1, host="cache2", application="blog"),  # no split-brain
     ),
     "two releases": fires("ReleaseMismatch", s("bulkhead_release_info", 1, release="b", host="app2")),

@@ -85,6 +85,7 @@ def _load_balancer(host: str) -> Iterator[Series]:
 def _server(host: str) -> Iterator[Series]:
     yield series("bulkhead_endpoint_up", 1, name="public1")
     yield series("bulkhead_release_info", 1, release="a")
+    yield series("bulkhead_collector_up", 1, collector="release")
     yield series("bulkhead_lease_held", host == "app1", kind="beat", name="beat")
 
 

@@ -124,6 +124,7 @@ def _is_in_dns(name: str, endpoint: Mapping[str, str]) -> bool:
 def _responds(address: str, context: ssl.SSLContext, settings: Settings) -> bool:
     name = settings["public_name"] or address
     headers = {"Host": health.host_header(name), "User-Agent": "bulkhead-metrics"}
+    headers |= settings.get("headers", {})
     connection = http.client.HTTPConnection(name)
     try:
         with socket.create_connection((address, settings["port"]), ENDPOINT_SECONDS) as plain:

@@ -16,7 +16,7 @@ from typing import Any
 
 from bulkhead.node.files import replace
 from bulkhead.node.instance import SUFFIX
-from bulkhead.node.metrics import application, backups, hosts, operations, queues, volumes
+from bulkhead.node.metrics import _updates, application, backups, hosts, operations, queues, volumes
 from bulkhead.node.metrics.gauges import Sample, gauge, render
 from bulkhead.node.probing import LIMIT
 
@@ -34,6 +34,7 @@ def available() -> dict[str, tuple[Collect, int]]:
     return {
         "units": (hosts.units, 30),
         "certificates": (hosts.certificates, 60),
+        "updates": (_updates.collect, 300),
         "acme": (hosts.acme, 60),
         "vips": (hosts.vips, 15),
         "own_address": (hosts.own_address, 60),

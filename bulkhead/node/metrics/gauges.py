@@ -16,6 +16,7 @@ GAUGES = {
     "collector_up": "Whether a collector's last run succeeded in time. Otherwise its metrics are absent.",
     "unit_active": "Whether a unit that this host's tiers require is active.",
     "unit_failed": "1 for each failed systemd unit.",
+    "patch_pending": "1 for each security update, restart or reboot that waits for `patch`.",
     "certificate_start_timestamp_seconds": "Start of the validity of the host's or the CA's certificate.",
     "certificate_expiry_timestamp_seconds": "Expiry of the host's or the CA's certificate.",
     "acme_start_timestamp_seconds": "Start of the validity of a name's ACME certificate; 0 without one.",

@@ -5,8 +5,12 @@ Only the hosts' addresses and their SSH user differ from the page, and pebble re
 
 import subprocess
 
-from tests.tutorial import DOMAIN, SERVERS, Reader, commands
+from tests.pebble import shell
+from tests.tutorial import DOMAIN, ROOT, SERVERS, Reader, commands
 
+WEBHOOK = """
+    printf '[Service]\\nExecStart=python3 -u /usr/local/sbin/webhook\\n' >/etc/systemd/system/webhook.service
+    systemctl add-wants multi-user.target webhook && systemctl start webhook"""
 # Proportional set sizes count shared pages once, and leave out the page cache.
 MEMORY = (
     "cat /proc/[0-9]*/smaps_rollup 2>/dev/null | awk '/^Pss:/ { sum += $2 } END { print int(sum / 1024) }'"
@@ -14,7 +18,11 @@ MEMORY = (
 
 
 def test_tutorial_ends_with_a_trusted_site(reader: Reader) -> None:
-    reader.follow(commands([f"bulkhead@{address}" for address in SERVERS.values()]))
+    for server in SERVERS:
+        subprocess.run(["podman", "cp", ROOT / "lab/webhook", f"{server}:/usr/local/sbin"], check=True)
+        shell(server, WEBHOOK)
+    new, *others = commands([f"bulkhead@{address}" for address in SERVERS.values()])
+    reader.follow([f"{new} --notify http://127.0.0.1:9099/alerts", *others])
 
     for server, address in SERVERS.items():
         request = f"curl -q --fail --cacert {reader.home}/root.crt --resolve {DOMAIN}:443:{address}"

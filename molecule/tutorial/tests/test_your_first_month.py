@@ -243,6 +243,20 @@ def test_ci_deploys_in_maintenance_mode_and_an_operator_rolls_back(operator, tmp
     operator.run("bulkhead maintenance.off")
 
 
+def test_nobody_was_notified(operator):
+    def delivered():
+        journal = "".join(shell(server, "journalctl --all --unit=webhook --output=cat") for server in SERVERS)
+        entries = [json.loads(line) for line in journal.splitlines() if line.startswith("{")]
+        # Every host of the lab reports this machine's disk.
+        return {entry["message"]["labels"]["alertname"] for entry in entries} - {
+            "DiskSpaceLow",
+            "DiskFillingUp",
+        }
+
+    operator.run("bulkhead alerts.test")
+    assert poll_until(delivered, seconds=60) == {"TestNotification"}
+
+
 def test_maintenance_mode_with_a_dead_host(operator):
     operator.run("bulkhead maintenance.on")
     subprocess.run(["podman", "kill", LAST], check=True)

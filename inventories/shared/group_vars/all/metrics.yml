@@ -18,6 +18,7 @@ __metrics_collectors:
          + (['pgbouncer.service'] if __metrics_is_database and all_applications | selectattr('pooling') | list else [])
          + (['bulkhead-cloud-addresses.service'] if keepalived_cloud_addresses | default([]) else []) }}
   certificates: {}
+  updates: {}
   acme: "{{ {} if __metrics_is_balancer and acme_enabled | default(false) else none }}"
   vips: >-
     {{ {'host': inventory_hostname, 'addresses': cluster_vips} if __metrics_is_balancer and cluster_vips else none }}
@@ -73,6 +74,8 @@ __metrics_endpoints:
        + ([{'name': 'public', 'address': public_endpoint}] if public_endpoint | default('', true) else []) }}
   hosts: "{{ [] if public_endpoint | default('', true) else public_load_balancers }}"
   port: 443
+  # Passes maintenance mode and site_login (templates/haproxy/users.cfg.j2).
+  headers: {X-Bulkhead-Pass: "{{ ('pass:' ~ haproxy_stats_password) | hash('sha256') }}"}
   ca_certificate: "{{ acme_ca_certificate | default('') }}"
   public_name: "{{ (public_names + ['']) | first }}"
   path: "{{ application.health.ready | default('', true) }}"

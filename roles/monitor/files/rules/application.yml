@@ -3,11 +3,27 @@
 groups:
   - name: bulkhead-application
     rules:
+      # Both are 0 until the first deploy. Then they stay 1, even if every host loses its release or its metrics.
+      - record: application:deployed
+        expr: |
+          group by (environment, application) (bulkhead_release_info{release!=""})
+          or (last_over_time(application:deployed[2d]) and on (environment, application) bulkhead_collector_up)
+          or 0 * group by (environment, application) (bulkhead_collector_up)
+      # HAProxy has the pools of a new application before its metrics exist.
+      - record: pool:deployed
+        expr: |
+          group by (environment, pool) (
+            bulkhead_pool_min_healthy and on (environment, application) application:deployed == 1
+          )
+          or (last_over_time(pool:deployed[2d]) and on (environment, pool) bulkhead_requests_total)
+          or 0 * group by (environment, pool) (bulkhead_requests_total)
+
       - alert: PoolErrors
         expr: |
           sum by (environment, pool) (increase(bulkhead_requests_failed_total[5m])) >= 10
           and sum by (environment, pool) (rate(bulkhead_requests_failed_total[5m]))
             > 0.02 * sum by (environment, pool) (rate(bulkhead_requests_total[5m]))
+          unless on (environment, pool) min_over_time(pool:deployed[7m]) == 0
         labels: {severity: critical, code: pool_errors}
         annotations:
           summary: About {{ $value | printf "%.0f" }} requests to pool {{ $labels.pool }} failed in 5 min
@@ -18,7 +34,9 @@ groups:
           runbook_url: docs/alerts.md#poolerrors
 
       - alert: PathFailing
-        expr: max by (environment, pool) (bulkhead_failing_paths) > 0
+        expr: |
+          max by (environment, pool) (bulkhead_failing_paths) > 0
+          unless on (environment, pool) min_over_time(pool:deployed[1m]) == 0
         for: 1m
         labels: {severity: warning, code: path_failing}
         annotations:
@@ -34,6 +52,7 @@ groups:
           min by (environment, pool) (label_replace(
             haproxy_backend_active_servers{proxy=~"pool_[^:]+"}, "pool", "$1", "proxy", "pool_(.+)"
           )) == 0
+          unless on (environment, pool) min_over_time(pool:deployed[1m]) == 0
         for: 1m
         labels: {severity: critical, code: pool_down}
         annotations:
@@ -74,7 +93,9 @@ groups:
       - alert: ServerDown
         expr: |
           count by (environment, host) (label_replace(
-            haproxy_server_status{proxy=~"pool_[^:]+", state="DOWN"} == 1, "host", "$1", "server", "(.+)"
+            haproxy_server_status{proxy=~"pool_[^:]+", state="DOWN"} == 1
+            unless on (environment, proxy) label_replace(pool:deployed == 0, "proxy", "pool_$1", "pool", "(.+)"),
+            "host", "$1", "server", "(.+)"
           ))
           unless on (environment, host) up{job="node"} == 0
         for: 1m
@@ -106,6 +127,7 @@ groups:
         expr: |
           count by (environment, application) (bulkhead_release_info{release=""})
           unless on (environment, application) bulkhead_release_info{release!=""}
+          unless on (environment, application) application:deployed == 0
         for: 1m
         labels: {severity: critical, code: release_missing}
         annotations:
@@ -113,7 +135,7 @@ groups:
             {{ with $labels.application }}{{ . }}: {{ end }}No release is deployed
           command: >-
             bulkhead --environment {{ $labels.environment }} deploy{{ with $labels.application }} --app {{ . }}{{ end }}
-          description: No host has a release. This is normal in a new cluster until the first deploy.
+          description: An application was deployed, but no host has a release any more. Deploy it again.
           runbook_url: docs/alerts.md#releasemissing
 
       - alert: DeployMissed

@@ -86,6 +86,20 @@ groups:
             with the most files.
           runbook_url: docs/alerts.md#diskinodeslow
 
+      # A weekly `patch` comes first. last_over_time bridges restarts of the collector.
+      - alert: PatchDue
+        expr: count by (environment, name) (last_over_time(bulkhead_patch_pending[20m]))
+        for: 192h
+        labels: {severity: warning, code: security_updates_pending, operations: suppress}
+        annotations:
+          summary: "Waiting for `patch` on {{ $value }} of the hosts: {{ $labels.name }}"
+          command: bulkhead --environment {{ $labels.environment }} patch
+          description: >-
+            A security update, or the restart or reboot that applies one, is pending. Automatic updates leave the
+            cluster's services to `patch`. To run that every week, see docs/ci.md.
+          covers: reboot_pending
+          runbook_url: docs/alerts.md#patchdue
+
       - alert: CertificateExpiring
         expr: |
           0 < bulkhead_certificate_expiry_timestamp_seconds{kind="host"} - time() < clamp_max(

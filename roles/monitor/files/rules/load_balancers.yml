@@ -4,7 +4,9 @@ groups:
   - name: bulkhead-load-balancers
     rules:
       - alert: EndpointFailing
-        expr: max by (environment, application, name) (bulkhead_endpoint_up) == 0
+        expr: |
+          max by (environment, application, name) (bulkhead_endpoint_up) == 0
+          unless on (environment, application) min_over_time(application:deployed[1m]) == 0
         for: 1m
         labels: {severity: critical, code: endpoint_failing}
         annotations:

@@ -6,7 +6,10 @@ groups:
       - alert: QueueNoConsumer
         expr: |
           max by (environment, queue) (rabbitmq_detailed_queue_consumers) == 0
-          and on (environment, queue) bulkhead_queue_time_limit_seconds
+          and on (environment, queue) (
+            bulkhead_queue_time_limit_seconds
+            unless on (environment, application) min_over_time(application:deployed[1m]) == 0
+          )
         for: 1m
         labels: {severity: critical, code: queue_no_consumer}
         annotations:
