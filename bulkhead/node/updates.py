@@ -27,6 +27,8 @@ DBUS = frozenset({"dbus.service", "dbus-broker.service"})
 NETWORK = re.compile(
     r"(networking|(.*-)?ifup|dhcpcd|dhclient|NetworkManager|wpa_supplicant|openvpn.*|tailscaled)[@.]"
 )
+# Restarting these closes login sessions or runs a job again. They wait for the next reboot.
+NEVER_RESTARTED = re.compile(r"(.*getty|user)@|(systemd-logind|cloud-.*|unattended-upgrades)\.")
 
 # Prints the upgrade's plan, then the available versions of its packages. Needs no lock and no network.
 SIMULATION = """\
@@ -122,6 +124,12 @@ def outdated_units() -> list[str]:
     """System services that run a deleted or replaced executable or library, unless they need a reboot."""
     outdated = {unit for unit, process in _service_processes() if _runs_replaced_code(process)}
     return sorted(unit for unit in outdated if not _needs_reboot(unit))
+
+
+def is_restartable(unit: str) -> bool:
+    command = ["systemctl", "show", "--property=Type", "--property=Transient", unit]
+    properties = capture(command).stdout.split()
+    return not NEVER_RESTARTED.match(unit) and not {"Type=oneshot", "Transient=yes"} & {*properties}
 
 
 def _needs_reboot(unit: str) -> bool:

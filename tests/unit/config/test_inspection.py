@@ -88,6 +88,8 @@ def test_a_new_project_gets_settings_for_a_cluster(tmp_path: Path) -> None:
         "migrate": ["python", "manage.py", "migrate", "--noinput"],
         "static": {"url": "/static/", "directory": "staticfiles"},
         "hold_reads": True,
+        "collation": "und",
+        "pools": {"web": {"max_body_megabytes": 100}},
     }
     assert varying == {"ALLOWED_HOSTS": HOSTS}
     manual = (ROOT / "docs/application.md").read_text()

@@ -317,6 +317,7 @@ def test_project_for_three_hosts_passes_check(monkeypatch: pytest.MonkeyPatch) -
         "app_servers",
         "databases",
         "builders",
+        "backups",
     }
     assert loaded.public_addresses == ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
     expected = {"firewall_enabled": True, "acme_enabled": True, "uploads_s3_secret": "hunter2", "volumes": []}

@@ -49,6 +49,7 @@ def test_three_hosts_run_the_example_without_vips(state: Path) -> None:
     everywhere = ["load_balancers", "app_servers", "databases", "workers", "brokers", "object_stores"]
     assert groups(state) == {name: ["host1", "host2", "host3"] for name in everywhere} | {
         "builders": ["host3", "host2", "host1"],
+        "backups": ["host1", "host2"],
         "monitors": ["host2", "host3"],
     }
     sources = lab_sources(state)
