@@ -18,11 +18,13 @@ T = TypeVar("T")
 
 def retry_dropped(connect: Callable[[], T], is_dropped: Callable[[Exception], bool]) -> T:
     """The result of `connect`. Raises other errors at once, and a drop after RETRY_SECONDS."""
-    deadline = time.monotonic() + RETRY_SECONDS
+    deadline = None
     while True:
         try:
             return connect()
         except Exception as error:
+            # From the first drop, because an attempt may first wait that long for its turn at a jump host.
+            deadline = deadline or time.monotonic() + RETRY_SECONDS
             if not is_dropped(error) or time.monotonic() + PAUSE_SECONDS >= deadline:
                 raise
         time.sleep(PAUSE_SECONDS)  # retry interval

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -163,6 +164,12 @@ def test_many_hosts_at_once_do_not_flood_their_jump_host(start: Start, client: C
     with Connections() as connections:
         results = connections.map_hosts(hosts, lambda one: connections.run(one, "true", sudo=False).code)
     assert results == {host.name: 0 for host in hosts}
+
+
+def test_drop_after_a_long_wait_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
+    connect = Mock(side_effect=[ConnectionResetError(), "connected"])
+    monkeypatch.setattr(ssh_retry, "time", Mock(monotonic=lambda: 10 * connect.call_count))
+    assert ssh_retry.retry_dropped(connect, lambda _: True) == "connected"
 
 
 @contextlib.contextmanager
