@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from rich.console import Console, Group, RenderableType
+from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
+from bulkhead.status import _causes
 from bulkhead.status.codes import NOTICE
 from bulkhead.status.judge import Finding
 from bulkhead.status.tiers.catalog import CATALOG
@@ -66,12 +68,16 @@ def _head(view: View) -> RenderableType:
 
 
 def verdict(findings: tuple[Finding, ...]) -> RenderableType:
-    """The findings, worst first, each with its command."""
+    """Dead hosts with their symptoms, then the other findings, worst first, each with its command."""
     if not findings:
         return Text("\nHEALTHY", style="bold green")
     lines: list[RenderableType] = [Text(f"\n{headline(findings)}", style=BAD)]
-    for finding in findings:
-        lines += _finding(finding)
+    causes, symptoms, others = _causes.split(findings)
+    lines += (line for finding in causes for line in _finding(finding))
+    if symptoms:
+        lines.append(Text("   Likely symptoms:", style=QUIET))
+        lines += (Padding.indent(_finding(finding)[0], 3) for finding in symptoms)
+    lines += (line for finding in others for line in _finding(finding))
     return Group(*lines)
 
 
@@ -90,7 +96,8 @@ def closing(findings: tuple[Finding, ...]) -> RenderableType:
 
 
 def headline(findings: tuple[Finding, ...]) -> str:
-    problems = sum(not finding.late for finding in findings)
+    causes, _, others = _causes.split(findings)
+    problems = sum(not finding.late for finding in causes + others)
     if not problems:
         return "NO PROBLEMS FOUND, BUT SOME CHECKS TIMED OUT"
     title = "1 PROBLEM" if problems == 1 else f"{problems} PROBLEMS"
