@@ -6,7 +6,7 @@ application:
   wsgi: shop:application
   # Only a superuser can create it. It needs `cube`.
   extensions: [earthdistance]
-  collation: "{{ 'sv' if environment_name == 'production' else 'und' }}"
+  collation: sv
   pooling: transaction
   processes:
     mailer: {command: [python, mailer.py], memory_megabytes: 64, drain_deadline_seconds: 10}
