@@ -99,8 +99,8 @@ class Pair:
         """An application's open psql session in the cluster."""
         connect = f"PGPASSWORD=$password psql -XqtA -h {MEMBERS[self.primary]} -U {login} forge"
         session = subprocess.Popen(
-            ssh("old1", f"read -r password; {connect}"),
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+            ssh("old1", f"read -r password; {connect} 2>&1"),  # psql's errors, but not the warnings of ssh
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
         )  # fmt: skip
         assert session.stdin
         assert session.stdout
