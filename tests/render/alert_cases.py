@@ -184,6 +184,10 @@ CASES = {
         servers("pool_web", between(0, 60, 2, 0)),
         seconds=360,
     ),
+    "new monitor during an outage": fires(
+        "PoolDown EndpointFailing",
+        *(s("bulkhead_release_info", None), servers("pool_web", 0), s("bulkhead_endpoint_up", 0)),
+    ),
     "first deploy": quiet(
         s("bulkhead_release_info", between(0, 300, None, 1)),
         s("bulkhead_release_info", between(0, 300, 1, None), release="", host="app1"),

@@ -4,19 +4,23 @@ groups:
   - name: bulkhead-application
     rules:
       # Both are 0 until the first deploy. Then they stay 1, even if every host loses its release or its metrics.
+      # A new monitor that reaches no host of the application records neither, and so suppresses nothing.
       - record: application:deployed
         expr: |
           group by (environment, application) (bulkhead_release_info{release!=""})
-          or (last_over_time(application:deployed[2d]) and on (environment, application) bulkhead_collector_up)
-          or 0 * group by (environment, application) (bulkhead_collector_up)
+          or (last_over_time(application:deployed[2d]) == 1 and on (environment, application) bulkhead_collector_up)
+          or 0 * group by (environment, application) (bulkhead_release_info)
       # HAProxy has the pools of a new application before its metrics exist.
       - record: pool:deployed
         expr: |
           group by (environment, pool) (
             bulkhead_pool_min_healthy and on (environment, application) application:deployed == 1
           )
-          or (last_over_time(pool:deployed[2d]) and on (environment, pool) bulkhead_requests_total)
-          or 0 * group by (environment, pool) (bulkhead_requests_total)
+          or (last_over_time(pool:deployed[2d]) == 1 and on (environment, pool) bulkhead_requests_total)
+          or 0 * group by (environment, pool) (
+            bulkhead_requests_total unless on (environment, pool)
+            (bulkhead_pool_min_healthy unless on (environment, application) application:deployed)
+          )
 
       - alert: PoolErrors
         expr: |
