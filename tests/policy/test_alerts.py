@@ -9,7 +9,7 @@ from invoke.parser import Parser, ParserContext
 
 from bulkhead.cli import namespace
 from bulkhead.node.metrics.gauges import GAUGES, PREFIX
-from bulkhead.status.codes import CRITICAL, NOTICE, WARNING, Code
+from bulkhead.status.codes import CRITICAL, WARNING, Code
 from scripts.alert_reference import PAGE, ROOT, RULES, alerts, page
 
 # The warnings that need no alert. Every other warning, and every critical finding, must have one.
@@ -69,8 +69,9 @@ def test_severity_is_that_of_the_worst_finding() -> None:
         if alert.name in WITHOUT_CODE:
             assert alert.labels == {"severity": "none"}
             continue
-        severity = Code[alert.labels["code"]].severity
-        assert alert.labels["severity"] == (WARNING if severity == NOTICE else severity), alert.name
+        # Pending updates are only a notice until they are overdue.
+        severity = WARNING if alert.name == "PatchDue" else Code[alert.labels["code"]].severity
+        assert alert.labels["severity"] == severity, alert.name
         is_outage = any(Code[code].severity == CRITICAL for code in alert.codes)
         assert alert.labels["severity"] == (CRITICAL if is_outage else WARNING), alert.name
 
