@@ -10,7 +10,7 @@ from bulkhead.status.judge import Finding
 # Neither set has a finding with a remedy of its own, such as a promotion or a change of DNS.
 _OF_DEAD_HOST = {Code.host_endpoint_failing, Code.backup_failed, Code.wal_archive_lag}
 _OF_LOST_QUORUM = {
-    *(Code.etcd_unhealthy, Code.ledger_unreachable, Code.service_awaits_quorum, Code.patroni_unregistered),
+    *(Code.ledger_unreachable, Code.service_awaits_quorum, Code.patroni_unregistered),
     *(Code.postgres_no_sync_standby, Code.replication_stopped, Code.postgres_replica_misrouted),
     *(Code.scheduler_inactive, Code.process_inactive, Code.cache_no_primary_etcd),
     *(Code.endpoint_failing, Code.pool_down, Code.pool_degraded, Code.pool_errors, Code.path_failing),
@@ -25,8 +25,9 @@ def split(findings: Sequence[Finding]) -> tuple[list[Finding], list[Finding], li
     hosts = {finding.subject for finding in dead}
 
     def is_symptom(finding: Finding) -> bool:
-        code = Code.__members__.get(finding.code)
-        return finding.subject in hosts if code in _OF_DEAD_HOST else bool(quorum) and code in _OF_LOST_QUORUM
+        if any(code.name == finding.code for code in _OF_DEAD_HOST):
+            return finding.subject in hosts
+        return bool(quorum) and any(code.name == finding.code for code in _OF_LOST_QUORUM)
 
     causes, symptoms = dead + quorum, list(filter(is_symptom, findings))
     return causes, symptoms, [finding for finding in findings if finding not in causes + symptoms]

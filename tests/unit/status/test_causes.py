@@ -32,3 +32,8 @@ def test_one_dead_host_explains_only_its_own_findings():
     dead = (Code.host_unreachable, "host1")
     assert shown(dead, (Code.backup_failed, "host1")).count("   HINT") == 1
     assert shown(dead, (Code.backup_failed, "host2"), (Code.pool_down, "web")).count("   HINT") == 3
+
+
+def test_broken_etcd_on_a_live_host_keeps_its_command():
+    lost = (Code.host_unreachable, "host1"), (Code.etcd_no_quorum, "production")
+    assert shown(*lost, (Code.etcd_unhealthy, "host2"))[-2:] == [" ! etcd_unhealthy", "   HINT"]
