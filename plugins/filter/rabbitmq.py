@@ -46,7 +46,9 @@ def rabbitmq_version_refusals(installed: str, version: str, sha256: str, host: s
     """
     if version:
         if not re.fullmatch(r"\d+\.\d+\.\d+", version) or _numbers(version) < FIRST_FIXED:
-            return [f"rabbitmq_version must be a release from 4.0.8 on, such as 4.2.5, not {version!r}."]
+            return [
+                f'rabbitmq_version must be "4.2", or a release from 4.0.8 on such as 4.2.5, not {version!r}.'
+            ]
         if not re.fullmatch("[0-9a-fA-F]{64}", sha256):
             return [
                 f"rabbitmq_archive_sha256 must be 64 hexadecimal digits, not {sha256!r}. "

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
@@ -24,8 +25,8 @@ VERSION_SECONDS = 5.0
 
 
 def has_old_patroni(module: AnsibleModule) -> bool:
-    """Checks the inventory and the installed version, because a converge upgrades Patroni after etcd."""
-    program = module.get_bin_path("patronictl")
+    """Checks the inventory and the version in use, because a converge upgrades Patroni after etcd."""
+    program = module.get_bin_path("patronictl") if Path("/etc/patroni/config.yml").exists() else None
     installed = version_of(module.run_command([program, "version"])[1]) if program else None
     return bool(module.params["old_patroni"] or (installed and installed < PATRONI_LOGS_IN_SINCE))
 
@@ -48,7 +49,7 @@ def problem(module: AnsibleModule) -> str:
     if own >= LOGIN_SINCE and has_old_patroni(module):
         return (
             f"etcd {shown(own)} needs Patroni {shown(PATRONI_LOGS_IN_SINCE)} or later. Set "
-            "`postgres_patroni: pypi`, and converge the databases once without etcd_program"
+            "`postgres_patroni: pypi`, and converge once without etcd_version and etcd_program"
         )
     return ""
 

@@ -17,7 +17,7 @@
 
 - name: Install the custom etcd binary
   ansible.builtin.include_tasks: program.yml
-  when: etcd_program | length > 0
+  when: __etcd_is_custom
 
 - name: Check for data on the member's disk
   ansible.builtin.find:

@@ -6,7 +6,7 @@
     program: "{{ __etcd_program }}"
     endpoints: "{{ __etcd_other_endpoints }}"
     ca_path: "{{ etcd_pki_directory }}/ca.crt"
-  when: etcd_program | length == 0 # otherwise program.yml has checked it
+  when: not __etcd_is_custom # otherwise program.yml has checked it
 
 # Without no_log, because the module hides the password and its errors must be readable.
 - name: Add the new member to the cluster

@@ -7,7 +7,22 @@ __etcd_client_url: https://{{ etcd_address }}:2379
 __etcd_quorum: "{{ (etcd_members | length) // 2 + 1 }}"
 __etcd_others: "{{ etcd_members | rejectattr('name', 'equalto', inventory_hostname) }}"
 __etcd_other_endpoints: "{{ __etcd_others | map(attribute='address') | product([':2379']) | map('join') }}"
-__etcd_program: "{{ '/opt/etcd-' ~ __etcd_given.digest if etcd_program | length > 0 else '/usr/bin/etcd' }}"
+__etcd_program: >-
+  {{ '/opt/etcd-' ~ (__etcd_given.digest if etcd_program else __etcd_package) if __etcd_is_custom
+     else '/usr/bin/etcd' }}
+__etcd_is_custom: "{{ etcd_program | length > 0 or etcd_version | string | length > 0 }}"
+
+# For etcd_version: a package of Debian 14, whose program also runs on Debian 13. Mirrors drop a package when a later one
+# replaces it. Debian's snapshot archive keeps it, under its SHA-1.
+__etcd_package: 3.5.30-2
+__etcd_package_checksums:
+  amd64:
+    sha256: 11a4f7e350c5020b83edff5160a6063d4e56ac9cd014d21ce8916378bf96de79
+    sha1: 41c3090b75e8d0083098beccecad2e2b18764770
+  arm64:
+    sha256: c9f0208925c51d44ba026367930c67a1fd2bef12d162e8b99d249f42242f7100
+    sha1: e9f96b4edf05de2c2dc16ae6a701038f89b97623
+__etcd_snapshot_archive: https://snapshot.debian.org
 
 # A dry run on a new host: no service exists yet.
 __etcd_bare: "{{ ansible_check_mode and __etcd_install is changed }}"

@@ -3,8 +3,8 @@
 # broker is rabbit@name. The number must be odd: in a network partition the minority stops, and with equal halves both
 # would. Required: rabbitmq_members, rabbitmq_erlang_cookie and rabbitmq_memory_megabytes.
 
-# A release of the RabbitMQ project, such as 4.2.5, and the SHA-256 of its generic build. Empty: Debian's package, which
-# gets security updates but can lose confirmed messages in rare cases (docs/brokers.md, Versions).
+# "4.2": the release of that series that Bulkhead pins. Or any release, such as 4.2.5, with the SHA-256 of its generic
+# build. Empty: Debian's package, which can lose confirmed messages in rare cases (docs/brokers.md, Versions).
 rabbitmq_version: ""
 rabbitmq_archive_sha256: ""
 rabbitmq_archive_url: "https://github.com/rabbitmq/rabbitmq-server/releases/download/\

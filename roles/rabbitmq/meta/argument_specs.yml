@@ -31,11 +31,11 @@ argument_specs:
       rabbitmq_version:
         type: str
         default: ""
-        description: A release of the RabbitMQ project, such as 4.2.5. Empty for Debian's package.
+        description: C(4.2) for the release that Bulkhead pins, or a release such as 4.2.5. Empty for Debian's package.
       rabbitmq_archive_sha256:
         type: str
         default: ""
-        description: SHA-256 of the archive. Required with rabbitmq_version.
+        description: SHA-256 of the archive. Required if rabbitmq_version is a release.
       rabbitmq_archive_url:
         type: str
         default: "https://github.com/rabbitmq/rabbitmq-server/releases/download/\

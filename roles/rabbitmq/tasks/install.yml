@@ -2,12 +2,13 @@
 # policy_rc_d keeps the package from starting a broker with the user guest and ports without TLS.
 - name: Install RabbitMQ
   bulkhead_packages:
-    name: [rabbitmq-server, python3-amqp] # the client of `bulkhead dead-letters`
+    # python3-amqp is the client of `bulkhead dead-letters`.
+    name: "{{ ['rabbitmq-server', 'python3-amqp'] + (['zstd'] if __rabbitmq_is_conda else []) }}"
     policy_rc_d: 101
 
 - name: Install the chosen release
   ansible.builtin.include_tasks: release.yml
-  when: rabbitmq_version | length > 0
+  when: __rabbitmq_version | length > 0
 
 - name: Let RabbitMQ read the host's key
   ansible.builtin.user:

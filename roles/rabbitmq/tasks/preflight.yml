@@ -73,5 +73,5 @@
       {{ __rabbitmq_cookie.stat
          | rabbitmq_refusals(__rabbitmq_was.stdout, rabbitmq_cluster_name, inventory_hostname)
          + __rabbitmq_installed.stdout
-         | rabbitmq_version_refusals(rabbitmq_version, rabbitmq_archive_sha256, inventory_hostname) }}
+         | rabbitmq_version_refusals(__rabbitmq_version, __rabbitmq_archive.sha256, inventory_hostname) }}
   any_errors_fatal: true # do not change the other brokers either

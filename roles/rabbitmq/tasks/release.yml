@@ -8,7 +8,7 @@
 
 - name: Report the release that a real run would install
   ansible.builtin.debug:
-    msg: RabbitMQ {{ rabbitmq_version }} from {{ rabbitmq_archive_url | regex_replace('//[^/]*@', '//') }}
+    msg: RabbitMQ {{ __rabbitmq_version }} from {{ __rabbitmq_archive.url | regex_replace('//[^/]*@', '//') }}
   changed_when: true
   when: ansible_check_mode and not __rabbitmq_unpacked.stat.exists
 
@@ -26,8 +26,8 @@
 
     - name: Download the release
       ansible.builtin.get_url:
-        url: "{{ rabbitmq_archive_url }}"
-        checksum: sha256:{{ rabbitmq_archive_sha256 }}
+        url: "{{ __rabbitmq_archive.url }}"
+        checksum: sha256:{{ __rabbitmq_archive.sha256 }}
         dest: "{{ __rabbitmq_release }}.new/archive"
         mode: "0600"
         timeout: 60
@@ -38,11 +38,25 @@
         argv: [python3, -I, -m, tarfile, --filter, data, --extract, archive]
         chdir: "{{ __rabbitmq_release }}.new"
       changed_when: true
+      when: not __rabbitmq_is_conda
+
+    - name: Unpack conda-forge's package
+      ansible.builtin.shell:
+        cmd: |
+          set -e
+          rm -rf lib rabbitmq_server-*
+          python3 -I -m zipfile --extract archive .
+          tar --extract --no-same-owner --file pkg-*.tar.zst lib/rabbitmq
+          chmod -R u=rwX,go=rX lib
+          mv lib/rabbitmq rabbitmq_server-{{ __rabbitmq_version | quote }}
+        chdir: "{{ __rabbitmq_release }}.new"
+      changed_when: true
+      when: __rabbitmq_is_conda
 
     # Fails if the archive has another version.
     - name: Point the release at /etc/rabbitmq and /var/lib/rabbitmq
       ansible.builtin.lineinfile:
-        path: "{{ __rabbitmq_release }}.new/rabbitmq_server-{{ rabbitmq_version }}/sbin/rabbitmq-defaults"
+        path: "{{ __rabbitmq_release }}.new/rabbitmq_server-{{ __rabbitmq_version }}/sbin/rabbitmq-defaults"
         regexp: ^SYS_PREFIX=
         line: SYS_PREFIX=
 
@@ -50,7 +64,7 @@
       ansible.builtin.command:
         argv:
           - mv
-          - "{{ __rabbitmq_release }}.new/rabbitmq_server-{{ rabbitmq_version }}"
+          - "{{ __rabbitmq_release }}.new/rabbitmq_server-{{ __rabbitmq_version }}"
           - "{{ __rabbitmq_release }}"
       changed_when: true
 

@@ -64,12 +64,12 @@
 # The changed unit has already notified the restart handler, unless an earlier run was interrupted.
 - name: Upgrade a broker that runs a different version
   ansible.builtin.debug:
-    msg: "{{ __rabbitmq_running }} -> {{ rabbitmq_version }}"
+    msg: "{{ __rabbitmq_running }} -> {{ __rabbitmq_version }}"
   changed_when: true
   notify: [Restart brokers, Enable new feature flags]
   when:
-    - rabbitmq_version | length > 0 and not __rabbitmq_bare and __rabbitmq_cluster is not skipped
-    - __rabbitmq_running != rabbitmq_version
+    - __rabbitmq_version | length > 0 and not __rabbitmq_bare and __rabbitmq_cluster is not skipped
+    - __rabbitmq_running != __rabbitmq_version
   vars:
     __rabbitmq_running: >-
       {{ (__rabbitmq_cluster.stdout | from_json).versions[__rabbitmq_node] | default('unknown') }}

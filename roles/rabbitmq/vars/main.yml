@@ -10,7 +10,19 @@ __rabbitmq_formed_file: "{{ __rabbitmq_home }}/formed"
 __rabbitmq_cookie_file: "{{ __rabbitmq_home }}/.erlang.cookie"
 __rabbitmq_member_program: /usr/local/lib/bulkhead/rabbitmq-member
 __rabbitmq_check_program: /usr/local/lib/bulkhead/rabbitmq-check-configuration
-__rabbitmq_release: /opt/rabbitmq/{{ rabbitmq_version }}
+# The tested release of each series. conda-forge's package has the project's generic build, which runs on any CPU.
+__rabbitmq_pinned:
+  "4.2":
+    version: 4.2.5
+    url: https://conda.anaconda.org/conda-forge/linux-64/rabbitmq-server-4.2.5-ha770c72_1.conda
+    sha256: 384e9342b759c00496f384287bd41d23ec0cc19349d7cdce9c833356493fe032
+__rabbitmq_archive: >-
+  {{ __rabbitmq_pinned[rabbitmq_version | string]
+     | default({'version': rabbitmq_version | string, 'url': rabbitmq_archive_url,
+                'sha256': rabbitmq_archive_sha256}) }}
+__rabbitmq_version: "{{ __rabbitmq_archive.version }}"
+__rabbitmq_is_conda: "{{ __rabbitmq_archive.url.endswith('.conda') }}"
+__rabbitmq_release: /opt/rabbitmq/{{ __rabbitmq_version }}
 __rabbitmq_tools: >-
   {{ ['ctl', '-diagnostics', '-plugins', '-queues', '-upgrade']
      | map('regex_replace', '^', '/usr/local/sbin/rabbitmq') }}

@@ -382,7 +382,7 @@ def _check_etcd_exposure(judge: Judge, nodes: list[HostFacts]) -> None:
             f"etcd shares {listed(hosts)} with the application, and has security bugs that let a compromised "
             "application block failovers or control the database"
         )
-        hint = "install etcd 3.5.28 or later: set etcd_program (docs/databases.md)"
+        hint = "install a fixed etcd: set postgres_patroni, and then etcd_version (docs/databases.md)"
         judge.report(Code.etcd_exposed, hosts, message, hint)
 
 
