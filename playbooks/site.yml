@@ -68,6 +68,10 @@
 - name: Load balancers
   ansible.builtin.import_playbook: load_balancers.yml
 
+# After the tiers, which issue most hosts' certificates. Optional.
+- name: Journals
+  ansible.builtin.import_playbook: journals.yml
+
 # After everything that they scrape, so that a new cluster raises no alerts. Optional.
 - name: Monitors
   ansible.builtin.import_playbook: monitors.yml

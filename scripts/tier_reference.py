@@ -11,7 +11,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bulkhead.config.places import FILES
-from bulkhead.config.tiers import NODE_METRICS, POOLS, TIERS, Port
+from bulkhead.config.tiers import JOURNAL_PORT, NODE_METRICS, POOLS, TIERS, Port
 
 DOCUMENT = FILES / "docs/security.md"
 BEGIN = "<!-- ports: written by scripts/tier_reference.py -->\n"
@@ -26,6 +26,7 @@ def table() -> str:
     rows = [["tier", "port", "purpose", "open to", "changed by"], ["---"] * 5]
     rows.append(["every host", "22/tcp", "SSH", "everyone", "sshd's configuration"])
     rows.append(["", *_port_cells(NODE_METRICS.scraped_port)])
+    rows.append(["", *_port_cells(JOURNAL_PORT)])
     for tier in TIERS.values():
         ports = [_port_cells(port) for port in tier.all_ports if port != NODE_METRICS.scraped_port]
         ports = [*PUBLIC, *ports] if tier.group == "load_balancers" else ports

@@ -30,6 +30,7 @@ _SCENARIOS = {
     r'unit_failed|patch_|bulkhead_operation_(running|step|interrupted|end)|release=""': None,  # only at times
     r"cloud_address|load_balancer_certificate_days\{": None,  # no lab has them and a monitor
     "bulkhead_acme_": "three_hosts",
+    "bulkhead_disk_|^ALERTS": "unattended",
     "object_store|uploads|dns|host_endpoint_up|load_balancer_drained": "dead_host",
     "bulkhead_timer_": "applications",
     'kind="beat"': "cluster",

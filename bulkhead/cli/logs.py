@@ -41,13 +41,16 @@ def logs(
     json: bool = False,
 ) -> int:
     """Show the logs of all hosts, merged by time."""
+    from bulkhead.config._journals import receivers
     from bulkhead.operations.commands.logs.query import Options, hosts_of, query_of
     from bulkhead.operations.commands.logs.run import run
 
     options = Options(since, until, lines, grep, errors, request, pool, queue, unit, follow)
     with connected() as (inventory, connections):
         query = query_of(inventory, options, time.time())
-        return run(connections, hosts_of(inventory, target, options), query, as_json=json)
+        ring = receivers(inventory.everyone) if inventory.variables.get("journal_upload_enabled") else {}
+        copies = {sender: inventory.host(receiver) for sender, receiver in ring.items()}
+        return run(connections, hosts_of(inventory, target, options), query, as_json=json, copies=copies)
 
 
 logs.operand_anywhere = True

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from bulkhead.config import filers
@@ -29,6 +29,11 @@ class Disk:
     free_bytes: int
     inodes_percent: float  # 0 if the file system creates inodes on demand
     full_in_seconds: int | None  # at the rate since an earlier check; None: unknown, or not within a month
+    size_bytes: int = 0
+    reserve_bytes: int = 0  # of the disk budget
+    usage_bytes: Mapping[str, int] = field(
+        default_factory=dict, hash=False
+    )  # by user; only if it is filling up
 
 
 def places(inventory: Inventory, host: Host) -> dict[str, str]:
@@ -82,6 +87,9 @@ def _disk(raw: Mapping[str, Any]) -> Disk:
         free_bytes=space["free"],
         inodes_percent=_percent(inodes),
         full_in_seconds=min((forecast for forecast in times if forecast is not None), default=None),
+        size_bytes=space["used"] + space["free"],
+        reserve_bytes=raw.get("reserve", 0),
+        usage_bytes=raw.get("users", {}),
     )
 
 

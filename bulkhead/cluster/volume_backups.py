@@ -10,7 +10,7 @@ Times are Unix timestamps.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -90,8 +90,8 @@ def lost_files_hint(volume: str) -> str:
     )
 
 
-def hosts(inventory: Inventory) -> dict[str, str]:
-    """The host that backs up each volume."""
+def hosts(inventory: Inventory, down: Container[str] = ()) -> dict[str, str]:
+    """The host that backs up each volume. The object store has a standby, for a host that is `down`."""
     inventory = inventory.cluster
     volumes: Iterable[Any] = inventory.variables.get("volumes") or ()
     clients = inventory.hosts("workers") or inventory.hosts("app_servers")
@@ -99,9 +99,10 @@ def hosts(inventory: Inventory) -> dict[str, str]:
         volume for volume in volumes if isinstance(volume, Mapping) and {"id", "state"} <= volume.keys()
     ]
     for id in filter(None, map(stored_volume, inventory.per_application)):
-        described.append(
-            uploads.mirror_volume(id, [host.name for host in inventory.hosts(uploads.GROUP)], {})
-        )
+        mirror = uploads.mirror_volume(id, [host.name for host in inventory.hosts(uploads.GROUP)], {})
+        if mirror["filer"] in down:
+            mirror["filer"] = mirror.get("standby", mirror["filer"])
+        described.append(mirror)
     return volume_backups.hosts_of(described, [host.name for host in clients])
 
 

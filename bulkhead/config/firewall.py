@@ -11,7 +11,7 @@ from pydantic_core import PydanticCustomError
 
 from bulkhead.config.problem import Origin, Problem, origin_unknown, place, shown
 from bulkhead.config.schema import Model, plain, problems_with
-from bulkhead.config.tiers import NODE_METRICS, POOLS, POSTGRES_ROLES, TIERS, Port
+from bulkhead.config.tiers import JOURNAL_PORT, NODE_METRICS, POOLS, POSTGRES_ROLES, TIERS, Port
 
 Groups = Mapping[str, Sequence[str]]
 
@@ -155,6 +155,7 @@ VARIABLES = (
     "application_slots",
     "cloud",
     "haproxy_public_addresses",
+    "journal_upload_enabled",
     "postgres_import_peers",
     *{port.variable for tier in TIERS.values() for port in tier.all_ports} - {"", POOLS},
 )
@@ -184,9 +185,10 @@ def rules(
         destinations = tuple(f"{address}/0" if address.is_unspecified else str(address) for address in served)
         accepted.append(Rule("public", "tcp", _texts((*WEB_PORTS, *listen_ports)), EVERYONE, destinations))
     overrides = {**variables, POOLS: list(pool_ports)}
-    for port in dict.fromkeys(
-        (*(port for tier in tiers for port in tier.all_ports), NODE_METRICS.scraped_port)
-    ):
+    everywhere = [NODE_METRICS.scraped_port]
+    if variables.get("journal_upload_enabled"):
+        everywhere.append(JOURNAL_PORT)
+    for port in dict.fromkeys((*(port for tier in tiers for port in tier.all_ports), *everywhere)):
         slots = variables.get("application_slots", ()) if port.per_application else ()
         numbers = (*_numbers(port, overrides), *_texts(port.first + slot for slot in slots))
         accepted.append(Rule(port.purpose, port.protocol, numbers, layout.resolve(port.sources)))

@@ -66,6 +66,7 @@ def mirror_volume(id: str, hosts: Sequence[str], key: Mapping[str, str]) -> dict
         "id": id,
         "state": "active",
         "filer": hosts[-1],
+        **({"standby": hosts[-2]} if len(hosts) > 1 else {}),  # while the last is down
         "export": MIRROR + key.get("bucket", "").removeprefix("uploads"),
         "local": True,
         "key": dict(key),

@@ -52,11 +52,12 @@ def backed_up_on(
             "path": volume.get("export") or path_of(volume["id"]),
             **({"local": True} if volume.get("local") else {}),
             **({"key": volume["key"]} if "key" in volume else {}),
+            **({"standby_for": volume["address"]} if volume.get("standby") == host else {}),
             "password": derived(key, volume["id"], "backups"),
             "stores": [_store(store, volume["id"], key) for store in stores],
         }
         for volume in all_volumes
-        if hosts.get(volume["id"]) == host
+        if host in (hosts.get(volume["id"]), volume.get("standby"))
     ]
 
 
@@ -68,6 +69,7 @@ def _store(store: Mapping[str, Any], volume: str, key: str) -> dict[str, Any]:
         "location": f"{store['location']}/{volume}/" if is_host else f"{store['location']}/{volume}",
         "environment": {**store.get("environment", {}), **(login if is_host else {})},
         "options": list(store.get("options", ())),
+        **({"space_password": derived(key, "_disk", "login")} if is_host else {}),
     }
 
 

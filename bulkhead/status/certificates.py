@@ -83,8 +83,8 @@ def _of_host(host: Host, files: Mapping[str, str], now: datetime) -> Iterator[Ce
     chain, trusted = _parse(files, "node.crt"), _parse(files, "ca.crt")
     own = bool(host.variables.get("pki_certificate"))
     first = min(chain, key=_expiry)
-    # An operator renews with a third of the lifetime left, as ACME clients do.
-    warning = min(HOST_WARNING, _lifetime(first) / 4 if own else _renewal_warning(host, first))
+    # An operator renews with a third of the lifetime left, as ACME clients do. A converge comes first.
+    warning = min(HOST_WARNING, _lifetime(first) / 4 if own else renewal_period(host, first) * 2 / 3)
     yield _row(host, OWN if own else HOST, first, now + warning)
     # The first is the cluster's CA. Other trusted CAs matter only as the issuer of this host's certificate.
     issuers = [authority for authority in trusted if authority.subject == chain[-1].issuer]
@@ -101,13 +101,13 @@ def _parse(files: Mapping[str, str], name: str) -> list[x509.Certificate]:
     return min(bundles, key=lambda bundle: _expiry(bundle[0]), default=[])
 
 
-def _renewal_warning(host: Host, certificate: x509.Certificate) -> timedelta:
-    """Two thirds of the time in which a converge renews, so that a regular converge comes first."""
+def renewal_period(host: Host, certificate: x509.Certificate) -> timedelta:
+    """The last part of its lifetime, in which a converge renews the certificate."""
     validity = host.variables.get("pki_validity_days", VALIDITY_DAYS)
     default = RENEW_DAYS if str(validity) == str(VALIDITY_DAYS) else CUSTOM_VALIDITY_RENEW_DAYS
     days = str(host.variables.get("pki_renew_before_days", default))
     # A template has no value here.
-    return timedelta(days=int(days)) * 2 / 3 if days.isdecimal() else _lifetime(certificate) / 6
+    return timedelta(days=int(days)) if days.isdecimal() else _lifetime(certificate) / 4
 
 
 def _expiry(certificate: x509.Certificate) -> datetime:

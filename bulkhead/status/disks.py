@@ -18,6 +18,9 @@ FULL_PERCENT = 85
 LAB_PERCENT = 97
 # PostgreSQL stops when the next WAL segment (16 MB) does not fit.
 LEAST_BYTES = 32 * 1024 * 1024
+# The smaller one is the distance from the reserve at which it warns, as in the alert DiskBudgetLow.
+_RESERVE_WARNING_SHARE, _RESERVE_WARNING_BYTES = 0.1, 10 * 2**30
+_LARGEST_USERS = 4
 
 
 @dataclass(frozen=True)
@@ -41,12 +44,16 @@ def file_systems(judge: Judge) -> tuple[Row, ...]:
 
 
 def _check_usage(judge: Judge, node: HostFacts, disk: disks.Disk, limit: int) -> None:
-    if max(disk.used_percent, disk.inodes_percent) <= limit:
+    room = disk.free_bytes - disk.reserve_bytes
+    is_near_reserve = disk.reserve_bytes and room < min(
+        _RESERVE_WARNING_SHARE * disk.size_bytes, _RESERVE_WARNING_BYTES
+    )
+    if max(disk.used_percent, disk.inodes_percent) <= limit and not is_near_reserve:
         return
     forecast = ""
     if disk.full_in_seconds is not None:
         forecast = f"; full in {duration(disk.full_in_seconds)} at this rate"
-    if disk.inodes_percent > disk.used_percent:
+    if disk.inodes_percent > max(disk.used_percent, limit):
         code = Code.disk_inodes_low
         state = f"has used {disk.inodes_percent:.0f} % of its inodes (files)"
         command = f"sudo du --inodes -xd2 {disk.path} | sort -n | tail"
@@ -56,7 +63,13 @@ def _check_usage(judge: Judge, node: HostFacts, disk: disks.Disk, limit: int) ->
         command = f"sudo du -xhd2 {disk.path} | sort -h | tail"
     if disk.free_bytes < LEAST_BYTES and "the database" in disk.holds and node.host == leader_of(judge):
         code = Code.postgres_disk_full
-    message = f"{node.host}: {disk.path} {state}{forecast}. It holds {listed(disk.holds)}"
+    message = f"{node.host}: {disk.path} {state}{forecast}. "
+    if is_near_reserve:
+        when = f"stop in {byte_count(room)}" if room > 0 else "have stopped"
+        message += f"Uploads and their backups {when}, at the reserve of {byte_count(disk.reserve_bytes)}. "
+    largest = sorted(disk.usage_bytes.items(), key=lambda user: -user[1])[:_LARGEST_USERS]
+    contents = [f"{user} ({byte_count(size)})" for user, size in largest] or disk.holds
+    message += f"It holds {listed(contents)}"
     if "the database" in disk.holds and node.backups and node.backups.wal.queued_bytes > SEGMENT_BYTES:
         message += f", with {byte_count(node.backups.wal.queued_bytes)} of WAL queued for the archive"
     judge.report(code, node.host, message, judge.on(node.host, command))

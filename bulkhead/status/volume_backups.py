@@ -31,12 +31,16 @@ def view(judge: Judge) -> tuple[VolumeBackups, ...]:
     if not backups.has_place(judge.inventory):
         return ()  # already reported
     rows: list[VolumeBackups] = []
-    for id, host in volume_backups.hosts(judge.inventory).items():
+    usual_hosts = volume_backups.hosts(judge.inventory)
+    down = [name for name, node in judge.facts.nodes.items() if node.unreachable is not None]
+    for id, host in volume_backups.hosts(judge.inventory, down).items():
         if not judge.inventory.host(host).variables.get(backups.KEY):
             return ()  # already reported
         node = judge.facts.nodes.get(host)
         if node is None or node.unreachable is not None or "volume_backups" in {*node.unknown, *node.late}:
             continue  # the host is the finding
+        if host != usual_hosts[id] and id not in (node.volume_backups or {}):
+            continue  # the standby takes over within ten minutes
         if node.volume_backups is None:
             message = f"{id} has no backups"
             judge.report(Code.volume_backup_missing, id, message, judge.converge("volume_backups"))

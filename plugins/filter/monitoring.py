@@ -11,6 +11,7 @@ from ansible.errors import AnsibleFilterError
 from jinja2 import pass_context
 
 from bulkhead.config import alert_rules
+from bulkhead.config._journals import receivers
 from bulkhead.config.applications import descriptions
 from bulkhead.config.monitoring import RECEIVERS, endpoints_of
 from bulkhead.config.receivers import Receivers
@@ -104,4 +105,4 @@ class FilterModule:
             rule_files,
             with_receiver_defaults,
         )
-        return {function.__name__: function for function in filters}
+        return {function.__name__: function for function in filters} | {"journal_receivers": receivers}

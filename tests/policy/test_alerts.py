@@ -45,7 +45,7 @@ NO_ALERT = {
     ),
 }
 # Rules of Alertmanager, not problems.
-WITHOUT_CODE = ("Heartbeat", "OperationRunning")
+WITHOUT_CODE = ("Heartbeat", "OperationRunning", "HostRecentlyDown")
 
 
 def test_every_finding_has_an_alert_or_a_reason() -> None:
@@ -69,6 +69,9 @@ def test_severity_is_that_of_the_worst_finding() -> None:
         if alert.name in WITHOUT_CODE:
             assert alert.labels == {"severity": "none"}
             continue
+        if alert.name == "HostDown":  # `status` sees that users are still served, but somebody must act
+            assert alert.labels["severity"] == CRITICAL
+            continue
         # Pending updates are only a notice until they are overdue.
         severity = WARNING if alert.name == "PatchDue" else Code[alert.labels["code"]].severity
         assert alert.labels["severity"] == severity, alert.name
@@ -77,7 +80,9 @@ def test_severity_is_that_of_the_worst_finding() -> None:
 
 
 def test_outages_are_never_suppressed() -> None:
+    """HostDown is no outage, and `patch` drains a host and installs its updates before it reboots it."""
     suppressed = [alert for alert in alerts().values() if "operations" in alert.labels]
+    suppressed.remove(alerts()["HostDown"])
     assert {(alert.labels["operations"], alert.labels["severity"]) for alert in suppressed} == {
         ("suppress", WARNING)
     }

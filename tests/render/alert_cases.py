@@ -85,12 +85,34 @@ CASES = {
     ),
     # Hosts
     "dead application server": fires(
-        "HostDown",
+        "HostDown HostRecentlyDown",
         *dead("app2"),
         s("haproxy_server_status", 1, proxy="pool_web", server="app2", state="DOWN"),
     ),
-    "dead standby": fires("HostDown", *dead("db3"), servers("rabbitmq", 2), seconds=1200),
-    "quick reboot": quiet(s("up", between(60, 105, 0, 1), host="app1"), step=15, seconds=180),
+    "dead standby": fires("HostDown HostRecentlyDown", *dead("db3"), servers("rabbitmq", 2), seconds=1200),
+    "one lost scrape": quiet(s("up", between(60, 75, 0, 1), host="app1"), step=15, seconds=180),
+    "dead node exporter": fires(
+        "MetricsMissing",
+        s("up", 0, job="node", host="db1"),
+        s("bulkhead_metrics_timestamp_seconds", None, host="db1"),
+    ),
+    "errors of a failover": fires(
+        "HostDown HostRecentlyDown",
+        *(s("up", between(150, 900, 0, 1), host="app2"), s(FAILED, lambda t: 5 * min(max(t - 150, 0), 30))),
+        seconds=540,
+        step=15,
+    ),
+    "errors that outlast a failover": fires(
+        "PoolErrors HostDown HostRecentlyDown",
+        *(s("up", between(150, 900, 0, 1), host="app2"), s(FAILED, lambda t: 5 * max(t - 150, 0))),
+        seconds=300,
+        step=15,
+    ),
+    "near the reserve": fires(
+        "DiskBudgetLow",
+        s("bulkhead_disk_room_bytes", GIGABYTE, host="db1"),
+        s("bulkhead_disk_size_bytes", 20 * GIGABYTE, host="db1"),
+    ),
     "stopped unit": fires("ServiceStopped", unit("etcd", 0, "db2"), s("up", 0, job="etcd", host="db2")),
     "failed unit": fires("UnitFailed", s("bulkhead_unit_failed", 1, unit="cron.service", host="db1")),
     "failed required unit": fires(
@@ -127,9 +149,11 @@ CASES = {
         "LoadBalancerDrained", s("bulkhead_load_balancer_drained", 1, host="lb1")
     ),
     "VIP nowhere": fires("VIPUnassigned", s("bulkhead_vip_assigned", 0)),
-    "VIP on a host without metrics": fires("HostDown", *dead("lb1")),
+    "VIP on a host without metrics": fires("HostDown HostRecentlyDown", *dead("lb1")),
     "VIP lost with its owner": fires(
-        "VIPUnassigned HostDown", *dead("lb1"), s("bulkhead_virtual_address_owners", 0, host="lb2")
+        "VIPUnassigned HostDown HostRecentlyDown",
+        *dead("lb1"),
+        s("bulkhead_virtual_address_owners", 0, host="lb2"),
     ),
     "VIP twice": fires("VIPSplitBrain", s("bulkhead_vip_assigned", 1)),
     "VIP seen twice during a move": quiet(

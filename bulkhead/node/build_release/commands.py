@@ -14,12 +14,15 @@ from __future__ import annotations
 import json
 import os
 import platform
+import shutil
 import subprocess
 import sys
 import time
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
+from bulkhead.node._disk import deploy_reserve_bytes, require_reserve, watched
 from bulkhead.node.build_release.release import build, lock, python_version
 from bulkhead.node.build_release.steps import say, shown
 from bulkhead.node.errors import Refusal
@@ -52,10 +55,17 @@ def act(arguments: list[str]) -> None:
             print(lock(order()), end="")
         case ["build"]:
             started = time.monotonic()
-            print(json.dumps(build(order())))
+            with watched(_require_disk_space):
+                manifest = build(order())
+            print(json.dumps(manifest))
             say(f"built in {time.monotonic() - started:.1f} s")
         case _:
             raise Refusal("run `build-release platform` or `build-release build < order.json`")
+
+
+def _require_disk_space() -> None:
+    home = Path.home()
+    require_reserve("the builder", shutil.disk_usage(home).free, deploy_reserve_bytes(home))
 
 
 def order() -> Mapping[str, Any]:

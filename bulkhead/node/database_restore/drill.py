@@ -18,6 +18,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
+from bulkhead.node._disk import reserve_bytes
 from bulkhead.node.database_restore import host
 from bulkhead.node.database_restore.catalog import Catalog
 from bulkhead.node.database_restore.host import HostError, psql
@@ -55,7 +56,8 @@ def choose(place: Place, id: str) -> RestoreOrder:
     ids = [database["id"] for database in info["db"][-1:] if str(database["system-id"]) == own]
     backups = [backup for backup in info["backup"] if backup["database"]["id"] in ids]
     backup, at = target_of(backups, member.data / "pg_wal", time.time())
-    needed, free = backup["info"]["size"] * (1 + SPARE_SHARE) + SPARE_BYTES, shutil.disk_usage(WORK).free
+    spare = max(SPARE_BYTES, reserve_bytes(WORK))
+    needed, free = backup["info"]["size"] * (1 + SPARE_SHARE) + spare, shutil.disk_usage(WORK).free
     if free < needed:
         raise HostError(f"{needed / 1e9:.0f} GB of disk are needed, and {free / 1e9:.0f} GB are free")
     if (wait := at + ARCHIVED_SECONDS - time.time()) > 0:

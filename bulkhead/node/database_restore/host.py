@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from bulkhead.node._disk import reserve_bytes
 from bulkhead.node.database_restore.catalog import Catalog, send_waiting
 from bulkhead.node.database_restore.place import Place
 from bulkhead.node.postgres_backup import repository
@@ -49,6 +50,7 @@ def inspect(place: Place) -> dict[str, Any]:
         "now": time.time(),
         "data_bytes": size_of(data) if exists else 0,
         "free_bytes": disk.free,
+        "reserve_bytes": reserve_bytes("/var/lib/postgresql"),
         "backups": sorted(backups, key=lambda backup: backup["timestamp"]["stop"]),
         "problem": catalog.problem,
         "system_id": own,

@@ -54,6 +54,8 @@ def volumes(settings: Settings) -> Iterator[Sample]:
     states = application_probe.volume_backups(settings) or {}
     for volume in settings["volumes"]:
         state = states.get(volume, {})
+        if not state and volume in settings.get("standby", ()):
+            continue
         yield gauge("volume_drill_success_timestamp_seconds", _time(state.get("proven")), volume=volume)
         yield gauge("volume_drill_failed", bool(state.get("failed")), volume=volume)
         for name in settings["repositories"]:

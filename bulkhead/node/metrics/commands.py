@@ -16,7 +16,16 @@ from typing import Any
 
 from bulkhead.node.files import replace
 from bulkhead.node.instance import SUFFIX
-from bulkhead.node.metrics import _updates, application, backups, hosts, operations, queues, volumes
+from bulkhead.node.metrics import (
+    _disk_budget,
+    _updates,
+    application,
+    backups,
+    hosts,
+    operations,
+    queues,
+    volumes,
+)
 from bulkhead.node.metrics.gauges import Sample, gauge, render
 from bulkhead.node.probing import LIMIT
 
@@ -41,6 +50,7 @@ def available() -> dict[str, tuple[Collect, int]]:
         "cache": (hosts.cache, 15),
         "object_store": (hosts.object_store, 30),
         "database_space": (hosts.database_space, 15),
+        "disk_budget": (_disk_budget.collect, 15),
         "pools": (application.pools, 60),
         "endpoints": (application.endpoints, 15),
         "release": (application.release, 30),

@@ -47,6 +47,8 @@ GAUGES = {
     "operation_interrupted": "1 if the last operation lost the lock without recording its end.",
     "operation_start_timestamp_seconds": "Start of one of the last 20 operations.",
     "operation_end_timestamp_seconds": "End of one of the last 20 operations.",
+    "disk_room_bytes": "Free space above the reserve of the disk budget, on the file system of this path.",
+    "disk_size_bytes": "Size of that file system.",
     "database_free_bytes": "Free space for PostgreSQL's data or WAL, whichever is less.",
     "backup_enabled": "Whether database backups have a key and a repository.",
     "backup_last_timestamp_seconds": "End of the last database backup in a repository; 0 without one.",

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from bulkhead.node._disk import ReserveError
 from bulkhead.node.object_stores._names import SPLIT, key_of, path_of
 
 LOCAL_PORT = 3903
@@ -71,6 +72,9 @@ class Bucket:
         try:
             # By default, rclone deletes nothing if one file has failed.
             self._run("sync", "--delete-before", "--exclude-from=-", self._remote, directory, input=excluded)
+        except ReserveError:
+            split = {}
+            raise
         finally:
             for key, path in split.items():
                 self._run("copyto", f"{self._remote}/{key}", directory / path)

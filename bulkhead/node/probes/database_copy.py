@@ -17,6 +17,7 @@ from typing import Any
 import psycopg2
 from psycopg2 import sql
 
+from bulkhead.node._disk import reserve_bytes
 from bulkhead.node.files import replace
 
 LIVE_SOCKET = "/run/postgresql"
@@ -88,6 +89,11 @@ def session(database: str = "postgres", socket: str = LIVE_SOCKET) -> Iterator[S
 
 def free_bytes() -> int:
     return shutil.disk_usage("/var/lib/postgresql").free
+
+
+def _space() -> tuple[int, int]:
+    """The free bytes, and the reserve."""
+    return free_bytes(), reserve_bytes("/var/lib/postgresql")
 
 
 def inspect(database: str, socket: str = LIVE_SOCKET) -> dict[str, Any]:
@@ -225,7 +231,7 @@ def _set_login_rules(server: Session, *, present: bool) -> None:
 def main(request: Mapping[str, Any]) -> None:
     os.umask(0o077)
     steps: dict[str, Any] = {
-        step.__name__: step for step in (free_bytes, inspect, export, prepare, adopt, swap, clean)
+        step.__name__: step for step in (free_bytes, _space, inspect, export, prepare, adopt, swap, clean)
     }
     try:
         print(json.dumps(steps[request["step"]](**request["arguments"])))

@@ -7,13 +7,13 @@ standard error, with code 3: then nothing was changed, or it was undone.
 import contextlib
 import json
 import math
-import os
 import sys
 from typing import Any
 
 import psycopg2
 from psycopg2.extensions import parse_dsn
 
+from bulkhead.node._disk import room_bytes
 from bulkhead.node.database_import.compare import compare
 from bulkhead.node.database_import.finish import finish, tidy
 from bulkhead.node.database_import.look import inspect, progress
@@ -31,8 +31,7 @@ UNREACHABLE = 4
 def run(settings: dict[str, Any]) -> Any:
     step = settings["step"]
     if step == "reach":
-        disk = os.statvfs(DATA)
-        return {"why": unreachable(settings["conninfo"]), "free": disk.f_bavail * disk.f_frsize}
+        return {"why": unreachable(settings["conninfo"]), "free": max(room_bytes(DATA), 0)}
     cluster = Side({"dbname": settings["database"]}, cluster=True, owner=settings["owner"])
     if step == "tidy":
         return tidy(cluster)

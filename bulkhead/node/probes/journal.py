@@ -42,6 +42,7 @@ FAILED_REQUEST = r'^[^{]|"status": ?5|"termination": ?"[SsPRIDUK]'  # a fast fil
 LOGINS = re.compile(
     r"ssh\.service|systemd-logind\.service|session-.*\.scope|user(-runtime-dir)?[@-].*|run-user-.*"
 )
+_COPIES = "/var/log/journal-copy"  # role journal_upload
 PRINT_LOCK = threading.Lock()
 
 
@@ -184,6 +185,12 @@ def journals(query: dict[str, Any]) -> list[list[str]]:
         # The first name has no wildcard, because journalctl fails if no pattern matches a unit.
         names = [request_log.IDENTIFIER if query["pool"] else "none", *query["units"]]
         main = [*main, *(f"--unit={name}{instance}" for name in names for instance in ("", "@*"))]
+    if sender := query.get("copy_of"):
+        copy = f"{_COPIES}/{glob.escape(sender)}"
+        files = [*glob.glob(f"{copy}.journal"), *glob.glob(f"{copy}@*")]  # the current one, and rotated ones
+        if not files:
+            sys.exit("it has no copy")
+        return [[*(f"--file={file}" for file in files), *main]]
     wants_requests = query["pool"] or not query["units"]
     wants_requests = wants_requests or any(
         fnmatch.filter((request_log.IDENTIFIER, "request-queue"), pattern) for pattern in query["units"]

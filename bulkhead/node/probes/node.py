@@ -22,6 +22,7 @@ import time
 import urllib.parse
 from typing import Any
 
+from bulkhead.node._disk import DISK_STATE, reserve_bytes
 from bulkhead.node.files import replace
 from bulkhead.node.probing import LIMIT, PKI, Settings, output
 
@@ -123,6 +124,7 @@ def file_systems(places: dict[str, str]) -> list[dict[str, Any]]:
                 while not os.path.ismount(mount_point):
                     mount_point = os.path.dirname(mount_point)
                 by_device[device] = {"path": mount_point, "holds": [], **usage(mount_point)}
+                by_device[device] |= {"reserve": reserve_bytes(path), "users": _users(device)}
             if contents not in by_device[device]["holds"]:
                 by_device[device]["holds"].append(contents)
     for file_system in by_device.values():
@@ -130,6 +132,14 @@ def file_systems(places: dict[str, str]) -> list[dict[str, Any]]:
             file_system["path"], file_system["space"]["used"], file_system["inodes"]["used"]
         )
     return list(by_device.values())
+
+
+def _users(device: int) -> dict[str, int]:
+    """What uses a file system that is filling up, in bytes (disks/disk_watch.py)."""
+    try:
+        return dict(json.loads((DISK_STATE / "usage.json").read_text()).get(str(device), {}))
+    except FileNotFoundError:
+        return {}
 
 
 def usage(path: str) -> dict[str, dict[str, int]]:

@@ -7,6 +7,7 @@ import shutil
 from collections.abc import Sequence
 from typing import Any
 
+from bulkhead.node._disk import deploy_reserve_bytes
 from bulkhead.node.release import host, marks, settings, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import KINDS
@@ -35,6 +36,7 @@ def listing(node: ApplicationHost) -> dict[str, Any]:
         "drained": node.drained,
         **marks.listing(node),
         "free_bytes": shutil.disk_usage(node.directory).free,
+        "reserve_bytes": deploy_reserve_bytes(node.directory),
         "archive_free_bytes": _free_for_archives(node),
         "said": status_texts([service.unit(release) for service, release in running if service.drains]),
         **{

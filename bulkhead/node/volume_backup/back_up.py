@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import base64
+import json
 import os
 import ssl
 import sys
 import time
 from contextlib import closing
-from http.client import NOT_FOUND, HTTPException, HTTPSConnection
+from http.client import NOT_FOUND, OK, HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from bulkhead.node._disk import ReserveError, require_reserve, watched
 from bulkhead.node.postgres_backup.plan import DAY_SECONDS, last_due
-from bulkhead.node.volume_backup import history, references, state
+from bulkhead.node.volume_backup import _standby, history, references, state
 from bulkhead.node.volume_backup.restic import RESTORED, Restic, ResticError, Snapshot
 from bulkhead.node.volume_backup.settings import Settings, Store, Volume
 
@@ -22,6 +24,8 @@ NOT_OF_THE_VOLUME = (RESTORED, "lost+found")
 PRUNE_SECONDS = 7 * DAY_SECONDS
 PROGRESS_SECONDS = 20
 _CHECK_SECONDS = 3
+# Each attempt fills the disk to its reserve, which stops uploads for a while.
+_FULL_DISK_RETRY_SECONDS = 6 * 3600
 
 
 class VolumeError(Exception):
@@ -36,6 +40,8 @@ def due(settings: Settings) -> bool:
     """Backs up the volumes whose daily backup is due. Returns whether all succeeded."""
     succeeded = True
     for volume in settings.volumes:
+        if volume.standby_for and not _standby.take_turn(settings, volume):
+            continue
         cutoff = last_due(time.time(), settings.hour, volume.id)
         saved = state.read(volume.id)
         cutoff = max(cutoff, int(saved.get("restored", {}).get("at", 0)))
@@ -47,6 +53,8 @@ def due(settings: Settings) -> bool:
 
 def _is_due(known: dict[str, Any], cutoff: float) -> bool:
     """A failed backup stays due. `bulkhead status` reports the fault until one succeeds."""
+    if time.time() < known.get("retry_at", 0):
+        return False
     return bool(known.get("error")) or (known.get("last") or 0) < cutoff
 
 
@@ -68,27 +76,42 @@ def _missing(settings: Settings) -> list[tuple[Volume, Store]]:
     return [
         (volume, store)
         for volume in settings.volumes
-        if (known := state.read(volume.id).get("stores"))
+        if not volume.standby_for and (known := state.read(volume.id).get("stores"))
         for store in volume.stores
         if (store.name not in known or known[store.name].get("last")) and _lacks_repository(settings, store)
     ]
 
 
 def _lacks_repository(settings: Settings, store: Store) -> bool:
+    login = (
+        store.environment.get("RESTIC_REST_USERNAME", ""),
+        store.environment.get("RESTIC_REST_PASSWORD", ""),
+    )
+    return _config_of(settings, store, *login)[0] == NOT_FOUND
+
+
+def _require_disk_space(settings: Settings, store: Store) -> None:
+    """A backup host with a disk budget serves its free space like a repository (disks/disk_watch.py)."""
+    status, content = _config_of(settings, store, "_disk", store.space_password)
+    if status == OK:
+        require_reserve(store.name, **json.loads(content))
+
+
+def _config_of(settings: Settings, store: Store, user: str, password: str) -> tuple[int, bytes]:
     """Asks restic's server directly: restic would derive its key each time, and retry a dead host."""
-    if not store.location.startswith("rest:"):
-        return False
-    url = urlsplit(store.location.removeprefix("rest:"))
-    login = "{RESTIC_REST_USERNAME}:{RESTIC_REST_PASSWORD}".format_map(store.environment)
-    headers = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"}
+    if not store.location.startswith("rest:") or not password:
+        return 0, b""
+    address = urlsplit(store.location.removeprefix("rest:")).netloc
+    headers = {"Authorization": f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}"}
     try:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.load_verify_locations(settings.ca_file)
-        with closing(HTTPSConnection(url.netloc, timeout=_CHECK_SECONDS, context=context)) as server:
-            server.request("HEAD", f"{url.path}config", headers=headers)
-            return server.getresponse().status == NOT_FOUND
+        with closing(HTTPSConnection(address, timeout=_CHECK_SECONDS, context=context)) as server:
+            server.request("GET", f"/{user}/config", headers=headers)
+            response = server.getresponse()
+            return response.status, response.read()
     except (OSError, HTTPException):
-        return False  # `status` reports a host that is down
+        return 0, b""  # `status` reports a host that is down
 
 
 def back_up(
@@ -101,7 +124,7 @@ def back_up(
     """Returns whether each store has a new good snapshot."""
     succeeded = True
     for store in stores:
-        error = ""
+        error, retry_at = "", 0.0
         state.note(volume.id, running={"store": store.name, "since": time.time(), "percent": 0})
         try:
             _send(settings, volume, store, accept_deletions)
@@ -112,8 +135,11 @@ def back_up(
             succeeded, error = False, str(problem)
             if isinstance(problem, EmptyVolumeError):
                 _publish(volume, store, suspect=error)
+            if isinstance(problem, ReserveError):
+                retry_at = time.time() + _FULL_DISK_RETRY_SECONDS
+                error += f", then run: bulkhead volumes.backup {volume.id}"
             print(f"{volume.id}, {store.name}: {error}", file=sys.stderr, flush=True)
-        _publish(volume, store, error=error, tried=time.time())
+        _publish(volume, store, error=error, tried=time.time(), retry_at=retry_at)
         state.note(volume.id, running=None)
     return succeeded
 
@@ -148,7 +174,12 @@ def _send(settings: Settings, volume: Volume, store: Store, accept_deletions: bo
             running = {"store": store.name, "since": at, "percent": int(100 * fraction)}
             state.note(volume.id, running=running)
 
-    restic.back_up(at, file, report, parent=good, accepted=accepted)
+    try:
+        with watched(lambda: _require_disk_space(settings, store)):
+            restic.back_up(at, file, report, parent=good, accepted=accepted)
+    except ReserveError:
+        restic.run("prune", "--max-repack-size=0")  # deletes what this attempt has sent
+        raise
     _apply_retention(settings, volume, store, restic)
     if mirror_error:
         raise VolumeError(f"the backup lacks some files: {mirror_error}")

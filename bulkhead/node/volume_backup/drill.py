@@ -9,7 +9,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from random import SystemRandom
 
-from bulkhead.node.volume_backup import history, references, state
+from bulkhead.node._disk import room_bytes
+from bulkhead.node.volume_backup import _standby, history, references, state
 from bulkhead.node.volume_backup.references import References, UnsoundError
 from bulkhead.node.volume_backup.restic import Restic, ResticError, Snapshot
 from bulkhead.node.volume_backup.settings import Settings, Store, Volume
@@ -22,7 +23,7 @@ RANDOM = SystemRandom()
 
 def drill(settings: Settings) -> bool:
     """Returns whether the drill passed for all volumes."""
-    passed = [_drill(settings, volume) for volume in settings.volumes]
+    passed = [_drill(settings, volume) for volume in settings.volumes if not _standby.is_idle(volume)]
     return all(passed)
 
 
@@ -59,7 +60,7 @@ def _verify(settings: Settings, volume: Volume, store: Store, work: Path) -> tup
     snapshot = history.last_good(restic.snapshots())
     if snapshot is None:
         raise ResticError("there is no backup yet")
-    budget = min(settings.sample_bytes, int(shutil.disk_usage(work).free * SHARE_OF_FREE_SPACE))
+    budget = min(settings.sample_bytes, int(room_bytes(work) * SHARE_OF_FREE_SPACE))
     size = count = 0
     repositories = sample(restic.dump(snapshot, snapshot.references), MOST_REPOSITORIES)
     for repository in repositories:

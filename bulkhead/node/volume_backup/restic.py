@@ -172,11 +172,15 @@ class Restic:
             errors="replace",
         ) as process:
             assert process.stdout is not None
-            for message in _messages(process.stdout):
-                if message.get("message_type") == "status":
-                    report_progress(float(message.get("percent_done", 0)))
-                elif message.get("message_type") in ("error", "exit_error"):
-                    errors.append(_error_text(message))
+            try:
+                for message in _messages(process.stdout):
+                    if message.get("message_type") == "status":
+                        report_progress(float(message.get("percent_done", 0)))
+                    elif message.get("message_type") in ("error", "exit_error"):
+                        errors.append(_error_text(message))
+            except OSError:
+                process.terminate()  # it removes its lock
+                raise
         # Files may be deleted while restic reads the volume.
         serious = [text for text in errors if not GONE.search(text)]
         if process.returncode not in (0, NOT_ALL_FILES) or (process.returncode and serious):

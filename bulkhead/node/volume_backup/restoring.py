@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from bulkhead.node._disk import room_bytes
 from bulkhead.node.object_stores._names import path_of
 from bulkhead.node.volume_backup import history, references, state
 from bulkhead.node.volume_backup.back_up import has_files, is_available, is_empty, note_restore
@@ -210,12 +211,11 @@ def _stores(settings: Settings, volume: Volume) -> dict[str, Any]:
 
 def _files(volume: Volume) -> dict[str, Any]:
     is_mounted = is_available(volume)
-    space = os.statvfs(volume.path) if is_mounted else None
     return {
         "path": str(volume.path),
         "mounted": is_mounted,
         "empty": is_mounted and (volume.bucket.is_empty() if volume.bucket else is_empty(volume.path)),
-        "free_bytes": space.f_bavail * space.f_frsize if space else 0,
+        "free_bytes": max(room_bytes(volume.path), 0) if is_mounted else 0,
     }
 
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from bulkhead.node._disk import ReserveError, require_reserve, reserve_bytes, watched
 from bulkhead.node.object_stores.bucket import Bucket
 
 MEDIA = "media"  # as on a volume, so that its backups can be restored to the object store
@@ -22,6 +24,7 @@ class Store:
     location: str  # as restic reads it
     environment: Mapping[str, str]  # logins
     options: tuple[str, ...] = ()
+    space_password: str = ""  # of the login that reads a backup host's free space
 
 
 @dataclass(frozen=True)
@@ -32,16 +35,23 @@ class Volume:
     stores: tuple[Store, ...]
     local: bool = False  # a plain directory, not a mount point
     bucket: Bucket | None = None  # of the object store; `media` is then only its mirror
+    standby_for: str = ""  # this host backs it up only while the object store at this address is down
 
     def refresh(self) -> str:
         """Updates the mirror. Returns an error if single files failed, which must not block all backups."""
         if self.bucket:
             try:
-                self.bucket.mirror(self.path / MEDIA)
+                with watched(self._require_disk_space):
+                    self.bucket.mirror(self.path / MEDIA)
+            except ReserveError:
+                raise
             except OSError as error:
                 self.bucket.is_empty()  # raises if the object store is down
                 return str(error)
         return ""
+
+    def _require_disk_space(self) -> None:
+        require_reserve("the mirror's host", shutil.disk_usage(self.path).free, reserve_bytes(self.path))
 
     def upload(self, restored: Path, *, overwrite: bool = False) -> None:
         """Copies restored files to the bucket."""
@@ -70,11 +80,18 @@ def load(file: Path = FILE) -> Settings:
             path=Path(volume["path"]),
             password=volume["password"],
             stores=tuple(
-                Store(store["name"], store["location"], store["environment"], tuple(store["options"]))
+                Store(
+                    store["name"],
+                    store["location"],
+                    store["environment"],
+                    tuple(store["options"]),
+                    store.get("space_password", ""),
+                )
                 for store in volume["stores"]
             ),
             local=volume.get("local", False),
             bucket=Bucket(volume["key"]) if "key" in volume else None,
+            standby_for=volume.get("standby_for", ""),
         )
         for volume in config["volumes"]
     )

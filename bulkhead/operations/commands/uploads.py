@@ -16,7 +16,9 @@ from bulkhead.cluster.volume_backups import stored_volume
 from bulkhead.config.filers import path_of
 from bulkhead.config.inventory import Host
 from bulkhead.config.uploads import GROUP
-from bulkhead.errors import FailedError, RefusedError, SettingsError
+from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
+from bulkhead.node import probes
+from bulkhead.node._disk import room_bytes
 from bulkhead.node.object_stores.garage_member import IMPORTED
 from bulkhead.operations.releases.manifest import PROGRAM as RELEASE
 from bulkhead.operations.skeleton import playbooks
@@ -27,6 +29,7 @@ from bulkhead.terminal.screen import Steps
 
 COPY_SECONDS = 48 * 3600
 PROGRESS_SECONDS = 15
+_COPIES = 3  # of each file
 BATCH_BYTES, BATCH_FILES = 256 * 10**6, 1000
 ARCHIVE, STAGING = "/var/lib/bulkhead/import.tar", "/var/lib/bulkhead/import"
 UNPACK = (
@@ -134,6 +137,7 @@ def _send_directory(operation: Operation, connections: Connections, root: Path) 
         f"Copy {len(files):,} files, {byte_count(sum(files.values()))} from {root} to the object store of "
         f"{operation.inventory.environment_name}, which has {_size(connections, host)}. None is overwritten."
     )
+    _require_space(operation, connections, host, sum(files.values()))
     if not operation.confirm("Import?"):
         return
     all_batches = list(batches(files))
@@ -156,6 +160,24 @@ def _send_directory(operation: Operation, connections: Connections, root: Path) 
                     hint=f"If a stored file has its name, rename it. Then run: {operation.command}",
                 )
     operation.say(f"Imported and verified {len(files):,} files.")
+
+
+def _require_space(operation: Operation, connections: Connections, member: Host, size: int) -> None:
+    """With a disk budget. An interrupted import may have stored some of the files already."""
+    hosts = operation.inventory.hosts(GROUP)
+    if not member.variables.get("base_disk_budget"):
+        return
+    stored = int(MEMBER.of(member.suffix).run(connections, member, "size").stdout.split()[1])
+    needed = 2 * (size - stored) * min(len(hosts), _COPIES) // len(hosts)
+    program = probes.importing(room_bytes) + "\nprint(room_bytes('/var/lib/garage'))"
+    rooms = connections.map_hosts(hosts, lambda host: connections.run(host, "python3 -IS -", input=program))
+    for name, room in rooms.items():
+        if not isinstance(room, Error) and int(room.stdout) < needed:
+            raise RefusedError(
+                f"{name} has {byte_count(max(int(room.stdout), 0))} of disk above its reserve, and these "
+                f"files need {byte_count(needed)} there, with their backup.",
+                hint="Enlarge the disks, or keep the uploads in a bucket (docs/files.md).",
+            )
 
 
 def files_in(root: Path) -> dict[Path, int]:

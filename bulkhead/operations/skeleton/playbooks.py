@@ -85,11 +85,12 @@ def run_playbook(
     again: str,
     progress: bool = True,
     record_in: Path | None = None,
+    to_stderr: bool = False,
 ) -> None:
     """Raises FailedError if a host fails. `again` is the command to repeat then, without `bulkhead`."""
     extra = ["--extra-vars", json.dumps(variables)] if variables else []
     try:
-        code = _play(name, *arguments, *extra, progress=progress, record_in=record_in)
+        code = _play(name, *arguments, *extra, progress=progress, record_in=record_in, to_stderr=to_stderr)
     except CancelledError:
         raise CancelledError(
             f"Stopped (Ctrl-C). Hosts may be partly converged: `bulkhead {again}` resumes."
@@ -101,7 +102,9 @@ def run_playbook(
         )
 
 
-def _play(name: str, *arguments: str, progress: bool, record_in: Path | None = None) -> int:
+def _play(
+    name: str, *arguments: str, progress: bool, record_in: Path | None = None, to_stderr: bool = False
+) -> int:
     """The exit code of ansible-playbook. `progress`: one line for each play instead of all tasks."""
     environment = ansible_environment() | {recording.VARIABLE: str(record_in or "")}
     if progress:
@@ -114,7 +117,9 @@ def _play(name: str, *arguments: str, progress: bool, record_in: Path | None = N
         environment["ANSIBLE_STRATEGY"] = "linear"  # it connects to no host
     program = Path(sys.executable).parent / "ansible-playbook"
     command = [str(program), str(PLAYBOOKS / f"{name}.yml"), *arguments]
-    ansible = subprocess.Popen(command, cwd=project(), env=environment)
+    ansible = subprocess.Popen(
+        command, cwd=project(), env=environment, stdout=sys.stderr if to_stderr else None
+    )
     try:
         return ansible.wait()
     except KeyboardInterrupt:

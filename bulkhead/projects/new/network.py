@@ -15,7 +15,7 @@ from bulkhead.cluster.ssh_settings import Route, route_to
 from bulkhead.config.defaults import completed
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
-from bulkhead.config.tiers import POOLS, TIERS
+from bulkhead.config.tiers import JOURNAL_PORT, POOLS, TIERS
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.projects.layout import groups_for
 from bulkhead.projects.new.survey import PROBE, PROBE_SECONDS, Facts
@@ -105,7 +105,7 @@ def internal_ports(
     """The TCP ports on which the application's tiers accept each other, and their purposes."""
     groups = [*groups_for(application), *more_groups, "builders", *["monitors"] * has_monitors]
     pools = [pool["port"] for pool in completed(application)["pools"].values()]
-    purposes: dict[int, str] = {}
+    purposes = {JOURNAL_PORT.first: JOURNAL_PORT.purpose}
     for group in groups:
         for port in TIERS[group].all_ports if has_monitors else TIERS[group].ports:
             # The application reaches the load balancers' ports on its own host.

@@ -9,7 +9,7 @@ from rich.console import RenderableType
 from bulkhead.cluster import disks
 from bulkhead.config import fence
 from bulkhead.node.application.memory_use import memory_use
-from bulkhead.status import drift, hosts, memory, updates
+from bulkhead.status import _defaults, drift, hosts, memory, updates
 from bulkhead.status.host_facts import Updates
 from bulkhead.status.hosts import Releases
 from bulkhead.status.judge import Judge
@@ -72,6 +72,10 @@ def _sections(view: View) -> list[Section]:
 
 
 def _request(request: Request) -> None:
+    if request.host.variables.get("base_disk_budget"):
+        request.services.append("bulkhead-disk.service")
+    if request.host.variables.get("journal_upload_enabled") and len(request.inventory.everyone) > 1:
+        request.services.append("bulkhead-journal-tls.service")
     if request.is_in("app_servers") or request.is_in("workers"):
         request.parts.append(memory_use)
 
@@ -99,6 +103,7 @@ def _check(judge: Judge) -> Fields:
     addresses.redundancy(judge)
     hosts.firewalls(judge)
     drift.drift(judge)
+    _defaults.check(judge)
     return {**fields, "memory": memory.check(judge)}
 
 

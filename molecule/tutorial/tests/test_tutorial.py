@@ -3,11 +3,14 @@
 Only the hosts' addresses and their SSH user differ from the page, and pebble replaces Let's Encrypt.
 """
 
+import json
 import subprocess
 
+from bulkhead.cluster.waiting import poll_until
 from tests.pebble import shell
 from tests.tutorial import DOMAIN, ROOT, SERVERS, Reader, commands
 
+ONLY_THE_USER_HAS = {"backup_on_database_hosts", "monitor_no_heartbeat"}  # a bucket, and a heartbeat URL
 WEBHOOK = """
     printf '[Service]\\nExecStart=python3 -u /usr/local/sbin/webhook\\n' >/etc/systemd/system/webhook.service
     systemctl add-wants multi-user.target webhook && systemctl start webhook"""
@@ -29,3 +32,11 @@ def test_tutorial_ends_with_a_trusted_site(reader: Reader) -> None:
         assert reader.run(f"{request} https://{DOMAIN}/readyz?strict=1", capture=True).returncode == 0, server
         megabytes = subprocess.check_output(["podman", "exec", "--privileged", server, "sh", "-c", MEMORY])
         print(f"{server}: {int(megabytes)} MB in use")
+
+
+def test_notices_ask_only_for_what_the_user_has(reader: Reader) -> None:
+    def codes() -> set[str]:
+        report = json.loads(reader.run("bulkhead status --json", capture=True).stdout)
+        return {finding["code"] for finding in (*report["findings"], *report["notices"])}
+
+    assert poll_until(codes, ONLY_THE_USER_HAS.issuperset, seconds=120, poll_seconds=5) <= ONLY_THE_USER_HAS

@@ -254,6 +254,8 @@ def test_empty_host_gets_every_file_and_a_backup():
         lambda: not on("host1", sockets) + on("host3", sockets), STALL_SECONDS, "idle members disconnect"
     )
     destroy("host2")
+    primary = "sudo -u postgres psql -Atc 'SELECT NOT pg_is_in_recovery()' || true"
+    wait_until(lambda: any(on(host, primary).strip() == "t" for host in others("host2")), 60, "a failover")
     create_machines()
     with uploading("host.replace", others("host2")) as results:
         bulkhead("host.replace", "host2", "--yes")

@@ -52,3 +52,10 @@ base_never_unattended:
   - restic-rest-server
   - rpcbind
   - valkey
+
+# Stops uploads, their backups, builds and other writers before they fill the disk (docs/disks.md). `bulkhead new` turns
+# it on.
+base_disk_budget: false
+
+# The free space that they leave. The shared inventory adds what PostgreSQL and RabbitMQ need on the host.
+base_disk_reserve_megabytes: 1536

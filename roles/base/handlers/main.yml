@@ -28,3 +28,10 @@
     cmd: sysctl --load /etc/sysctl.d/60-bulkhead.conf
   when: __base_own_kernel_settings
   changed_when: true
+
+- name: Restart bulkhead-disk
+  ansible.builtin.systemd_service:
+    name: bulkhead-disk.service
+    state: restarted
+    daemon_reload: true
+  when: not ansible_check_mode # the unit may not exist yet

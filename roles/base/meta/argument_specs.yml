@@ -76,3 +76,11 @@ argument_specs:
           [erlang-, etcd-, haproxy, keepalived, nfs-, nftables, nginx, patroni, pgbackrest, pgbouncer, postgresql-,
            rabbitmq-, restic-rest-server, rpcbind, valkey]
         description: Prefixes of packages that are never updated automatically.
+      base_disk_budget:
+        type: bool
+        default: false
+        description: Whether uploads, their backups, builds, releases, buffers and copies stop at the reserve.
+      base_disk_reserve_megabytes:
+        type: int
+        default: 1536
+        description: Free space that they leave on a file system with a database, its backups, etcd or a broker.

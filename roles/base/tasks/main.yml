@@ -14,6 +14,9 @@
 - name: Service
   ansible.builtin.import_tasks: service.yml
 
+- name: Disk budget
+  ansible.builtin.import_tasks: disk.yml
+
 - name: Additional applications
   ansible.builtin.import_tasks: applications.yml
   when: __base_application_commands | length > 0

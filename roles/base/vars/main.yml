@@ -24,6 +24,7 @@ __base_look: |
   test $(( effective >> 25 & 1 )) -eq 1 && echo own-clock
   test "$(uname -n)" = {{ inventory_hostname | quote }} && echo own-name
   test -e {{ __base_hosts_template }} && echo hosts-template
+  test -e /etc/bulkhead/disk-reserve && echo disk-budget
   grep -qs NOPASSWD {{ __base_sudoers }} && echo operators
   dpkg-query --show --showformat='${db:Status-Status} ${Package} ${Provides}\n' \
     | grep '^installed .*time-daemon' | grep -qv ' systemd-timesyncd ' && echo other-time-daemon
@@ -33,6 +34,7 @@ __base_look: |
 
 # Facts from preflight.
 __base_own_kernel_settings: "{{ 'own-kernel-settings' in __base_host.stdout_lines }}"
+__base_has_disk_budget: "{{ 'disk-budget' in __base_host.stdout_lines }}"
 __base_may_set_clock: "{{ 'own-clock' in __base_host.stdout_lines }}"
 __base_has_other_time_daemon: "{{ 'other-time-daemon' in __base_host.stdout_lines }}"
 __base_clock_is_set_up: >-

@@ -7,8 +7,8 @@ garage_address: "{{ node_address }}"
 # Files are private unless the application publishes them.
 garage_published: false
 
-# On a full disk, Garage acknowledges files that it has not stored. This is also more than
-# postgres_reserved_disk_megabytes, so that uploads cannot make the database drop its queued WAL.
+# On a full disk, Garage acknowledges files that it has not stored. With base_disk_budget, the shared inventory raises
+# this to the host's reserve.
 garage_reserved_disk_megabytes: 3072
 
 # Each block costs several synchronous commits, which delay other uploads. Each download holds up to four in memory.

@@ -1,4 +1,23 @@
 ---
+- name: Read where the backups went until now
+  ansible.builtin.command:
+    argv: [sed, --quiet, p, /etc/pgbackrest/repositories]
+  check_mode: false # read-only
+  changed_when: false
+  failed_when: false # a new host has no such file
+  register: __pgbackrest_before
+
+- name: Warn if the backups move
+  bulkhead_warning:
+    lines:
+      - >-
+        the backups move from {{ __pgbackrest_before.stdout_lines | join(', ') }} to
+        {{ __pgbackrest_names | join(', ') }}. The earlier ones stay on {{ __pgbackrest_left | join(', ') }}, where
+        restores no longer look. To choose the hosts, list them in the group `backups` (docs/backups.md).
+  vars:
+    __pgbackrest_left: "{{ __pgbackrest_before.stdout_lines | reject('in', __pgbackrest_names) }}"
+  when: __pgbackrest_left | length > 0
+
 - name: Write the settings and the programs
   bulkhead_files:
     files:

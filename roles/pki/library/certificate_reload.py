@@ -61,6 +61,8 @@ class Services:
         if self.previous_authorities.exists():
             actions["valkey-watch"] = self.restart
         return actions | {
+            "bulkhead-journal-tls": self.restart,
+            "bulkhead-journal-upload": self.restart,
             "bulkhead-metrics": self.restart,
             "haproxy": self.reload,
             "request-queue": self.reload,

@@ -239,6 +239,7 @@ def test_internal_ports_depend_on_the_application() -> None:
         9001,
         9999,
         10000,
+        19532,
     ]
     added = network.internal_ports({"queues": {"default": {}}, "cache": True}).keys() - plain.keys()
     assert added == {4369, 5671, 6379, 25672, *range(35672, 35683)}

@@ -77,7 +77,7 @@ def test_valid_source_has_no_problems() -> None:
         ({"large_objects": 3}, {}, "vacuumlo"),
         ({"extensions": ["plpgsql", "postgis"]}, {}, "`extensions: [postgis]`"),
         ({"collations": ['pg_catalog."de_DE"']}, {}, "collations that the cluster lacks"),
-        ({"size": 9 * 10**9}, {}, "db1 has 10 GB free, and the database needs 11 GB"),
+        ({"size": 9 * 10**9}, {}, "db1 has 10 GB available, and the database needs 11 GB"),
         ({}, {"content": ["public.users"]}, "echo 'DROP OWNED BY \"forge\" CASCADE' | ssh db1 psql"),
         ({}, {"wal_level": "replica"}, "postgres_import_peers: [192.0.2.7]"),
     ],

@@ -1,6 +1,7 @@
 """File systems that fill up: the probe's records, the time until full, and the `bulkhead status` findings."""
 
 import json
+import subprocess
 import time
 from dataclasses import replace
 from pathlib import Path
@@ -11,6 +12,7 @@ from cluster_fakes import facts, inventory, tiers
 
 from bulkhead.cluster import disks
 from bulkhead.config.inventory import Inventory
+from bulkhead.node import _disk
 from bulkhead.node.probes import node
 from bulkhead.status.facts import parse_node
 from bulkhead.status.view import DEGRADED, HEALTHY, OUTAGE, View, view
@@ -154,3 +156,29 @@ def test_lab_hosts_have_a_higher_threshold() -> None:
     assert see(raw(path="/"), environment=lab).exit_code == HEALTHY
     assert see(raw(path="/", used=99, free=1), environment=lab).exit_code == DEGRADED
     assert see(raw(), environment=lab).exit_code == DEGRADED
+
+
+@pytest.mark.parametrize(("reserve", "is_reported"), [(0, False), (29 * GB, False), (31 * GB, True)])
+def test_warning_precedes_the_reserve(reserve: int, is_reported: bool) -> None:
+    space = {"space": {"used": 60 * GB, "free": 40 * GB}}
+    findings = see(raw() | space | {"reserve": reserve, "users": {"logs": GB, "uploads": 50 * GB}}).findings
+    assert [finding.code for finding in findings] == ["disk_space_low"] * is_reported
+    assert all("It holds uploads (" in finding.what for finding in findings)
+
+
+def test_reserve_applies_only_beside_protected_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_disk, "RESERVE", tmp_path / "reserve")
+    monkeypatch.setattr(_disk, "_PROTECTED", [str(tmp_path)])
+    assert _disk.reserve_bytes(tmp_path) == 0
+    _disk.RESERVE.write_text("4096\n")
+    assert (_disk.reserve_bytes(tmp_path), _disk.deploy_reserve_bytes(tmp_path)) == (4 * 2**30, 3 * 2**30)
+    assert _disk.reserve_bytes("/proc") == 0
+
+
+def test_watch_interrupts_a_running_program() -> None:
+    free = iter([2, 1, 0])
+    with (
+        pytest.raises(_disk.ReserveError),
+        _disk.watched(lambda: _disk.require_reserve("db1", next(free), 1)),
+    ):
+        subprocess.run(["sleep", "600"], check=True)

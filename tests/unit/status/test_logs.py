@@ -9,6 +9,7 @@ import pytest
 from cluster_fakes import tiers
 
 from bulkhead.cli import logs as command
+from bulkhead.config._journals import receivers
 from bulkhead.errors import SettingsError
 from bulkhead.node.probes import journal
 from bulkhead.operations.commands.logs import run
@@ -156,3 +157,25 @@ def test_unresponsive_host_does_not_delay_the_others(capsys, monkeypatch):
     output = capsys.readouterr()
     assert [json.loads(line)["host"] for line in output.out.splitlines()] == ["app1", "app2", "app1"]
     assert "dead" in output.err
+
+
+def test_copy_is_read_only_for_a_host_that_sent_nothing(capsys):
+    names, requested = ["dead", "dying"], []
+    merge = run.Merge(
+        names, query(), Printer(names, as_json=True), lambda host: requested.append(host) or "app1"
+    )
+    merge.add("dying", {"now": 9})
+    for host in names:
+        merge.add(host, {"failed": "timed out"})
+    assert (requested, merge.has_read_a_copy) == (["dead"], False)
+    (copy,) = merge.pending
+    for line in ({"now": 9}, entry("last error"), {"complete": True}):
+        merge.add(copy, line)
+    merge.tick()
+    assert json.loads(capsys.readouterr().out)["host"] == "dead"
+    assert merge.has_read_a_copy
+
+
+def test_each_host_keeps_one_copy():
+    assert receivers(["c", "localhost", "a", "b"]) == {"a": "b", "b": "c", "c": "a"}
+    assert receivers(["a"]) == {}

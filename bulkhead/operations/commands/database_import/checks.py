@@ -202,7 +202,7 @@ def _disk_space(old: Facts, target: Target) -> list[Problem]:
     needed = int(old["size"] * ROOM)
     return [
         Problem(
-            f"{host} has {byte_count(free)} free, and the database needs {byte_count(needed)}.",
+            f"{host} has {byte_count(free)} available, and the database needs {byte_count(needed)}.",
             "Enlarge its disk, or free some space.",
         )
         for host, free in target.free_bytes.items()

@@ -29,7 +29,7 @@ from bulkhead.errors import (
     SettingsError,
     escaped,
 )
-from bulkhead.operations.commands.deploy import left_out, prune
+from bulkhead.operations.commands.deploy import _certificates, left_out, prune
 from bulkhead.operations.commands.deploy.judge import outside, visit
 from bulkhead.operations.commands.deploy.judge.bake import Bake
 from bulkhead.operations.commands.deploy.judge.watch import TrafficWatch
@@ -87,7 +87,7 @@ def operate(
         raise SettingsError(f"--ref {problems[0].what}.", hint="Example: --ref v1.4")
     if request.source and not Path(request.source).is_dir():
         raise SettingsError(f"--source {request.source} is not a directory.", hint="Name your checkout.")
-    left_out.parse(inventory, request.skip)
+    skipped = left_out.parse(inventory, request.skip)
     name = " ".join(
         filter(None, [request.operation, request.release, "--resume" if request.resume else None])
     )
@@ -100,6 +100,12 @@ def operate(
         prepared = prepare(inventory, connections, actions, request, say_line)
         plan = prepared.plan
         operation = replace(operation, kind=plan.operation)  # a resumed run may be a rollback
+
+        def finish() -> None:
+            live_release.record(inventory, connections, plan.target.id, say_line)
+            if plan.operation == DEPLOY:
+                _certificates.renew(inventory.cluster, connections, skipped, say_line)
+
         for line in prepared.warnings():
             say_line(line)
         if prepared.nothing_to_do:
@@ -109,7 +115,7 @@ def operate(
                 release=plan.target.id,
             )
             if not request.dry_run:
-                live_release.record(inventory, connections, plan.target.id, say_line)
+                finish()
             return
         prepared.require_sound()
         for line in prepared.lines(connections):
@@ -122,7 +128,7 @@ def operate(
             except PartialError:  # the release is live
                 live_release.record(inventory, connections, plan.target.id, say_line)
                 raise
-            live_release.record(inventory, connections, plan.target.id, say_line)
+            finish()
 
 
 def _question(plan: DeployPlan, environment: str) -> str:

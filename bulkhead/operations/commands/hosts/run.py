@@ -21,7 +21,7 @@ from bulkhead.config.applications import qualified
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, SettingsError
-from bulkhead.operations.commands.hosts import leftovers, release
+from bulkhead.operations.commands.hosts import _marks, leftovers, release
 from bulkhead.operations.commands.hosts.plan import Plan, make, make_tier_removal, memberships_of
 from bulkhead.operations.skeleton import playbooks, rolling
 from bulkhead.operations.skeleton.membership import ADD, REMOVE, Membership, Peers
@@ -149,6 +149,7 @@ class Change:
         self._inventory = survey.inventory
         self._memberships = memberships_of(survey)
         self._deliveries = list(release.deliveries(survey, connections, plan.join))
+        self._marks = list(_marks.inherited(survey, connections, plan.join))
         # Only addresses that respond now have to respond afterwards.
         is_balancer_leaving = not plan.tiers or "load_balancers" in plan.tiers
         self._closing = [
@@ -215,6 +216,7 @@ class Change:
         lines += dict.fromkeys(
             line for name in plan.join for tier in self._tiers_of(name) for line in tier.after_join(name)
         )
+        lines += [f"{mark.host} has inherited {mark.title} from its peers." for mark in self._marks]
         if any(delivery.release is None for delivery in self._deliveries):
             lines.append("No release is live yet. Deploy one: bulkhead deploy")
         if plan.skipped:
@@ -318,6 +320,10 @@ class Change:
             self._play("site", "--skip-tags", "preflight", *limit)
 
         steps = [Step("", "add the new addresses to the load balancers", announce)] if plan.announce else []
+        steps += [
+            Step(mark.host, f"inherit {mark.title} from its peers", partial(self._inherit, mark))
+            for mark in self._marks
+        ]
         steps.append(Step("", "converge all hosts, which updates their allow-lists", converge_all))
         peers = Peers(without(self._inventory, plan.skipped), self._connections, self._actions)
         services = services_of(peers.inventory, peers.connections, peers.actions)
@@ -346,6 +352,12 @@ class Change:
         command = f"mkdir -p /var/lib/bulkhead && {command}"
         self._actions.run(self._inventory.host(name), command, timeout_seconds=COMMAND_SECONDS)
 
+    def _inherit(self, mark: _marks.Mark, _report: Report) -> None:
+        """Before the converge, so that the host's services never run without the mark."""
+        command = f"install -D --mode=644 /dev/stdin {mark.path}"
+        host = self._inventory.host(mark.host)
+        self._actions.run(host, command, input=mark.content + "\n", timeout_seconds=COMMAND_SECONDS)
+
     def _install(self, peers: Peers, delivery: release.Delivery, report: Report) -> None:
         assert delivery.release is not None
         release.install(
@@ -366,7 +378,10 @@ class Change:
         ):
             pools = (qualified(pool, own.suffix) for pool in own.application["pools"])
             report.claims.setdefault("app_servers", []).extend(pools)
-            report.claims[f"workers{own.suffix}"] = ["workers"]
+            if (name, "workers", own.suffix) not in {
+                (mark.host, mark.group, mark.suffix) for mark in self._marks
+            }:
+                report.claims[f"workers{own.suffix}"] = ["workers"]
         rolling.put_back(name, services, report)
 
     def _finish(self, report: Report) -> None:

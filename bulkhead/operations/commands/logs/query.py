@@ -38,6 +38,7 @@ class Query:
     units: tuple[str, ...] = ()  # patterns
     follow: bool = False
     resume: int = 0  # skips the search, and follows from this time on the host
+    copy_of: str = ""  # searches the host's copy of that host's journal instead
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,7 @@ import queue
 import sys
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import Any
 
@@ -30,6 +30,8 @@ RECONNECT_SECONDS = 3.0
 MERGE_SECONDS = 0.5  # new entries wait for earlier ones from other hosts
 MAX_WAITING = 10_000  # lines; then hosts wait for a slow reader
 
+_COPY = " (copy)"  # after the name of a host, for the reader of its copy
+
 Line = dict[str, Any]
 
 
@@ -41,6 +43,7 @@ class Reader(threading.Thread):
     ) -> None:
         super().__init__(daemon=True)
         self._connections, self._host, self._query, self._lines = connections, host, query, lines
+        self._name = query.copy_of + _COPY if query.copy_of else host.name
         self._buffer = b""
         self._position = 0  # the time up to which entries have arrived, by the host's clock
         self._searched = False
@@ -60,9 +63,7 @@ class Reader(threading.Thread):
                 )
             except Error as error:
                 output = error.output.strip() if isinstance(error, CommandError) else ""
-                self._lines.put(
-                    (self._host.name, {"failed": output.rpartition("\n")[2] or str(error.reason)})
-                )
+                self._lines.put((self._name, {"failed": output.rpartition("\n")[2] or str(error.reason)}))
             if not query.follow:
                 return
             time.sleep(RECONNECT_SECONDS)  # a pause between attempts
@@ -78,14 +79,22 @@ class Reader(threading.Thread):
             self._position = max(
                 self._position, line.get("at", 0), 0 if self._searched else line.get("now", 0)
             )
-            self._lines.put((self._host.name, line))
+            self._lines.put((self._name, line))
 
 
 class Merge:
     """Collects the hosts' lines, and decides when to print them."""
 
-    def __init__(self, names: Sequence[str], query: Query, printer: Printer) -> None:
-        self._query, self._printer = query, printer
+    def __init__(
+        self,
+        names: Sequence[str],
+        query: Query,
+        printer: Printer,
+        read_copy: Callable[[str], str] = lambda _host: "",
+    ) -> None:
+        """`read_copy` starts to read the copy of a host's journal. It returns the copy's host, or ""."""
+        self._query, self._printer, self._read_copy = query, printer, read_copy
+        self._responded: set[str] = set()
         self._entries: list[Line] = []
         self._last_seen: dict[str, float] = {}
         self._progress = self._printed = time.monotonic()
@@ -102,11 +111,12 @@ class Merge:
             self._fail(host, " ".join(line["failed"].split()))
             return
         self._last_seen[host] = now
+        self._responded.add(host)
         if host in self.failed:
             self.failed.remove(host)
             note(f"{host}: connected again.")
         if "message" in line:
-            self._entries.append({**line, "host": host})
+            self._entries.append({**line, "host": host.removesuffix(_COPY)})
         elif "searched_since" in line:
             self.incomplete = True
             reached = local_time(line["searched_since"])
@@ -115,6 +125,10 @@ class Merge:
             self.pending.discard(host)
         if "now" in line or "complete" in line:
             self._progress = now
+
+    @property
+    def has_read_a_copy(self) -> bool:
+        return any(host.endswith(_COPY) for host in self._responded - self.failed)
 
     def tick(self) -> None:
         now = time.monotonic()
@@ -144,22 +158,38 @@ class Merge:
     def _fail(self, host: str, reason: str) -> None:
         if host not in self.failed:
             self.failed.add(host)
-            note(
-                f"{host}: {reason.rstrip('.')}. "
-                + ("Retrying." if self._query.follow else "Its log is missing.")
-            )
+            outcome = "Retrying." if self._query.follow else "Its log is missing."
+            # Not if some of its entries have arrived, which the copy would repeat.
+            if not self._query.follow and host not in self._responded and (holder := self._read_copy(host)):
+                self.pending.add(host + _COPY)
+                outcome = f"Reading the copy of its log on {holder}, which has no requests."
+            note(f"{host}: {reason.rstrip('.')}. {outcome}")
 
 
 def note(message: str) -> None:
     print(f"-- {printable(message)}", file=sys.stderr, flush=True)
 
 
-def run(connections: Connections, hosts: Sequence[Host], query: Query, *, as_json: bool) -> int:
-    """Returns the exit code."""
+def run(
+    connections: Connections,
+    hosts: Sequence[Host],
+    query: Query,
+    *,
+    as_json: bool,
+    copies: Mapping[str, Host] | None = None,
+) -> int:
+    """Returns the exit code. `copies`: the host that has a copy of each host's journal."""
     names = [host.name for host in hosts]
     printer = Printer(names, as_json=as_json)
-    merge = Merge(names, query, printer)
     lines: queue.Queue[tuple[str, Line]] = queue.Queue(MAX_WAITING)
+
+    def read_copy(name: str) -> str:
+        if not copies or name not in copies:
+            return ""
+        Reader(connections, copies[name], replace(query, copy_of=name), lines).start()
+        return copies[name].name
+
+    merge = Merge(names, query, printer, read_copy)
     for host in hosts:
         Reader(connections, host, query, lines).start()
     try:
@@ -176,7 +206,7 @@ def run(connections: Connections, hosts: Sequence[Host], query: Query, *, as_jso
         return 0
     except KeyboardInterrupt:
         return 0 if query.follow else CancelledError.exit_code
-    if merge.failed == set(names):
+    if merge.failed >= set(names) and not merge.has_read_a_copy:
         raise FailedError("No log could be read.", hint="Check the hosts: `bulkhead status`.")
     if not printer.count:
         is_default = query.period.endswith(f" {DEFAULT_PERIOD}")

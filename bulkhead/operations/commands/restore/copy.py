@@ -116,10 +116,11 @@ def choose_backup(
     else:
         require_possible(moment, member)
         source = databases.source(host, moment, primary.timeline if primary else None)
-    if member.free_bytes < source.backup.bytes + SPARE_BYTES:
+    needed = source.backup.bytes + max(member.reserve_bytes, SPARE_BYTES)
+    if member.free_bytes < needed:
         raise RefusedError(
             f"{member.host} has too little disk space: the copy needs "
-            f"{byte_count(source.backup.bytes + SPARE_BYTES)}, and {byte_count(member.free_bytes)} are free.",
+            f"{byte_count(needed)}, and {byte_count(member.free_bytes)} are free.",
             hint="Choose another database host, or free space there.",
         )
     return source

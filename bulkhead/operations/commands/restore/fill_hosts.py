@@ -240,14 +240,18 @@ class TargetEnvironment(Remote):
 
     def require_space(self, size_bytes: int) -> None:
         """Every member stores both databases until the swap. One that is down catches up later."""
-        free = self._connections.map_hosts(
-            self._inventory.hosts("databases"), lambda host: _step(self._actions, host, "free_bytes")
+        reports = self._connections.map_hosts(
+            self._inventory.hosts("databases"), lambda host: _step(self._actions, host, "_space")
         )
-        for host, free_bytes in free.items():
-            if not isinstance(free_bytes, Error) and free_bytes < size_bytes + SPARE_BYTES:
+        for host, report in reports.items():
+            if isinstance(report, Error):
+                continue
+            free_bytes, spare_bytes = report[0], max(report[1], SPARE_BYTES)
+            if free_bytes < size_bytes + spare_bytes:
+                needed = f"the new database needs {byte_count(size_bytes)}, " if size_bytes else ""
                 raise RefusedError(
-                    f"{host} of {self.name} has too little disk space: the new database needs "
-                    f"{byte_count(size_bytes + SPARE_BYTES)}, and {byte_count(free_bytes)} are free.",
+                    f"{host} of {self.name} has too little disk space: {needed}{byte_count(free_bytes)} are "
+                    f"free, and {byte_count(spare_bytes)} must stay free.",
                     hint="Free space there, or enlarge the disk.",
                 )
 

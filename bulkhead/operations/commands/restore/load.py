@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -12,6 +11,7 @@ from bulkhead.cluster.relay import relay
 from bulkhead.errors import HostError, RefusedError
 from bulkhead.operations.commands.restore import dump_file, fill
 from bulkhead.operations.commands.restore.fill_hosts import INCOMING, Database, TargetEnvironment
+from bulkhead.operations.commands.restore.replacement import DISK_CHECK_SECONDS as DISK_CHECK_SECONDS
 from bulkhead.operations.commands.restore.replacement import Replacement
 from bulkhead.operations.skeleton.moment import moment_of
 from bulkhead.operations.skeleton.operation import Operation
@@ -19,7 +19,6 @@ from bulkhead.status.units import byte_count
 from bulkhead.terminal.text import plural
 
 EXPANSION = 5  # an estimate for compression and indexes, so the load also watches the disks
-DISK_CHECK_SECONDS = 5
 
 
 @dataclass(frozen=True)
@@ -76,16 +75,7 @@ class Load(Replacement):
             self._back_up()
         self._steps.step("load the dump into a new database", host=target.primary.name)
         target.prepare(plan.extensions, plan.collation)
-        report, checked = self._progress(), time.monotonic()
-
-        def watch(sent: int) -> None:
-            nonlocal checked
-            report(sent)
-            if time.monotonic() - checked > DISK_CHECK_SECONDS:
-                target.require_space(0)
-                checked = time.monotonic()
-
-        relay(plan.file, target.load_entries(plan.entries), watch)
+        relay(plan.file, target.load_entries(plan.entries), self._progress())
         target.adopt()
         self._record("loaded")
         if plan.backup:

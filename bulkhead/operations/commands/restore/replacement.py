@@ -13,6 +13,7 @@ from bulkhead.status.units import byte_count
 from bulkhead.terminal import screen, signals
 
 PROGRESS_SECONDS = 10
+DISK_CHECK_SECONDS = 2
 
 
 class Replacement(ABC):
@@ -82,11 +83,15 @@ class Replacement(ABC):
         self._target.clean()
 
     def _progress(self) -> Callable[[int], None]:
-        reported, reported_bytes = time.monotonic(), 0
+        """Reports progress, and stops the load before it fills a disk."""
+        reported, reported_bytes, checked = time.monotonic(), 0, time.monotonic()
 
         def report(sent: int) -> None:
-            nonlocal reported, reported_bytes
+            nonlocal reported, reported_bytes, checked
             self._target.require_lock()
+            if time.monotonic() - checked > DISK_CHECK_SECONDS:
+                self._target.require_space(0)
+                checked = time.monotonic()
             # Nothing is sent while indexes are built, which can take hours.
             if time.monotonic() - reported >= PROGRESS_SECONDS * (1 if sent > reported_bytes else 6):
                 reported, reported_bytes = time.monotonic(), sent

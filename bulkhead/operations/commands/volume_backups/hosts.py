@@ -15,7 +15,7 @@ from bulkhead.cluster.programs import NOT_INSTALLED, Program, last_line
 from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
-from bulkhead.errors import HostError, RefusedError, SettingsError
+from bulkhead.errors import Error, HostError, RefusedError, SettingsError
 from bulkhead.node.volume_backup import history, restic
 from bulkhead.operations.skeleton.facade import Remote
 
@@ -85,7 +85,13 @@ class VolumeHosts(Protocol):
 class RealVolumeHosts(Remote):
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
         super().__init__(inventory, connections, actions)
-        self.hosts: Mapping[str, str] = volume_backups.hosts(inventory)
+        usual, standbys = (volume_backups.hosts(inventory, down) for down in ((), inventory.everyone))
+        replaceable = {name for id, name in usual.items() if standbys[id] != name}
+        outcomes = connections.map_hosts(
+            [inventory.host(name) for name in replaceable], lambda host: connections.run(host, "true")
+        )
+        down = [name for name, outcome in outcomes.items() if isinstance(outcome, Error)]
+        self.hosts: Mapping[str, str] = volume_backups.hosts(inventory, down)
 
     def inspect(self, volume: str) -> VolumeSnapshots:
         volumes = self._query(volume, "look", QUERY_SECONDS)

@@ -134,6 +134,7 @@ def node_of(
         has_singles=bool(services["singles"]),
         workers_drained=drained,
         free_bytes=listing.get("free_bytes"),
+        reserve_bytes=listing.get("reserve_bytes", 0),
         archive_free_bytes=listing.get("archive_free_bytes"),
         settings=listing.get("settings", {}).get("running"),
         description=listing.get("description", {}),
@@ -231,12 +232,15 @@ def _require_space(
                 f"of release {target.id} needs {(target.bytes + SPARE_BYTES) / 1e6:.0f} MB there.",
                 hint=f"Free some space. To check it: {on(node.host, f'df -h {ARCHIVES}')}",
             )
-        if node.free_bytes < needed:
+        if node.free_bytes < needed + node.reserve_bytes:
             removable = set(node.sha256) - {node.current, node.previous}
             prune = f"Remove old releases: {on(node.host, f'sudo {PROGRAM}{suffix} prune --keep 2')}"
             free_space = f"Free some space. To check it: {on(node.host, f'df -h {directory}')}"
+            reserve = (
+                f", besides a reserve of {node.reserve_bytes / 1e6:.0f} MB" if node.reserve_bytes else ""
+            )
             raise RefusedError(
                 f"{node.host} has {node.free_bytes / 1e6:.0f} MB free in {directory}, and release "
-                f"{target.id} needs {needed / 1e6:.0f} MB there.",
+                f"{target.id} needs {needed / 1e6:.0f} MB there{reserve}.",
                 hint=prune if removable else free_space,
             )

@@ -31,6 +31,7 @@ class AppNode:
     mark_serial: int | None = 0  # see node/release/marks.py; None if its program is too old
     marks_others: bool = False  # its mark names hosts that have missed a deploy
     missed: str | None = None  # the live release, until this host has caught up with it
+    reserve_bytes: int = 0  # of free_bytes, which releases must leave
 
     @property
     def later(self) -> tuple[str, ...]:

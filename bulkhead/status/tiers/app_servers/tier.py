@@ -47,7 +47,8 @@ def _request(request: Request) -> None:
         request.settings["environment_file"] = f"/etc/{inventory.application.get('name', '')}/environment"
         if len({host.name for host in (*inventory.hosts("app_servers"), *inventory.hosts("workers"))}) > 1:
             request.services.append(CATCH_UP_UNIT)
-    if request.host.name in volume_backups.hosts(inventory).values():
+    backup_hosts = (volume_backups.hosts(inventory, down).values() for down in ((), inventory.everyone))
+    if any(request.host.name in hosts for hosts in backup_hosts):
         request.parts.append(probe.volume_backups)
 
 

@@ -13,6 +13,7 @@ __metrics_collectors:
          | reject('in', [] if cluster_vips else __metrics_vip_units) | list
          + query('per_application', '__metrics_own_units')[1:] | flatten
          + (['bulkhead-firewall.service'] if firewall_enabled | default(false) | bool else [])
+         + (['bulkhead-disk.service'] if base_disk_budget | default(false) else [])
          + __metrics_catch_up
          + (['bulkhead-dns-failover.service'] if inventory_hostname in dns_failover_hosts | default({}) else [])
          + (['pgbouncer.service'] if __metrics_is_database and all_applications | selectattr('pooling') | list else [])
@@ -30,6 +31,7 @@ __metrics_collectors:
   tasks: "{{ {'group': application.name} if __metrics_is_worker else none }}"
   volumes: "{{ __metrics_volumes if __metrics_runs_code and __metrics_volumes.volumes else none }}"
   database_space: "{{ {} if __metrics_is_database else none }}"
+  disk_budget: "{{ {} if base_disk_budget | default(false) else none }}"
   operations: "{{ __metrics_operations if __metrics_is_database else none }}"
   backups: "{{ {'enabled': __metrics_has_backups} if __metrics_is_database else none }}"
   backup_space: >-
@@ -92,6 +94,7 @@ __metrics_operations:
   password: "{{ metrics_etcd_user.password }}"
 __metrics_volume_backups:
   volumes: "{{ volume_backups_volumes | map(attribute='id') | list }}"
+  standby: "{{ volume_backups_volumes | selectattr('standby_for', 'defined') | map(attribute='id') | list }}"
   repositories: "{{ volume_backup_stores | map(attribute='name') | list }}"
 __metrics_queue_limits: "{{ application | queues | items2dict(key_name='name', value_name='time_limit_seconds') }}"
 __metrics_queues:

@@ -8,13 +8,16 @@ volume_backup_stores: >-
 volume_backup_sources: "{{ query('per_application', '__volume_backup_sources') | flatten }}"
 __volume_backup_sources: >-
   {{ volumes | default([], true) | rejectattr('id', 'eq', uploads_volume) | list
-     + ([uploads_volume | mirror_volume(uploads_hosts, uploads_key)] if uploads_volume else []) }}
+     + ([uploads_volume | mirror_volume(uploads_hosts, uploads_key)
+         | combine({'address': (uploads_hosts[-1:] | node_servers(hostvars))[0].address})]
+        if uploads_volume else []) }}
 # Without the encryption key for database backups, volumes are not backed up.
 volume_backups_volumes: >-
   {{ volume_backup_sources
      | volume_backups(inventory_hostname, volume_backup_clients, pgbackrest_key, volume_backup_stores)
      if pgbackrest_key and volume_backup_stores else [] }}
-volume_backups_logins: "{{ volume_backup_sources | volume_logins(pgbackrest_key) }}"
+# `_disk` reads the backup host's free space.
+volume_backups_logins: "{{ (volume_backup_sources + [{'id': '_disk'}]) | volume_logins(pgbackrest_key) }}"
 volume_backups_user: >-
   {{ '' if inventory_hostname in groups[filers_group] | default([])
            or inventory_hostname not in volume_backup_clients[:1] else application.name }}
@@ -25,3 +28,4 @@ volume_backups_kept_days: "{{ hostvars[volume_backup_database].pgbackrest_kept_d
 volume_backups_packages: "{{ application.packages | default([], true) | select('in', ['git', 'mercurial']) | list }}"
 volume_backups_ca_file: >-
   {{ pgbackrest_s3.ca_file | default('', true) if pgbackrest_s3 else '/etc/bulkhead/pki/ca.crt' }}
+volume_backups_disk_budget: "{{ base_disk_budget | default(false) }}"

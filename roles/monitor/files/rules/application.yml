@@ -28,6 +28,12 @@ groups:
           and sum by (environment, pool) (rate(bulkhead_requests_failed_total[5m]))
             > 0.02 * sum by (environment, pool) (rate(bulkhead_requests_total[5m]))
           unless on (environment, pool) min_over_time(pool:deployed[7m]) == 0
+          # HostDown stands for the failures of a failover, unless they continue.
+          unless on (environment) (max by (environment, host) (up) == 0 and host:up offset 2m == 1)
+          unless on (environment, pool) (
+            sum by (environment, pool) (increase(bulkhead_requests_failed_total[1m])) == 0
+            and on (environment) min_over_time(host:up[6m]) == 0
+          )
         labels: {severity: critical, code: pool_errors}
         annotations:
           summary: About {{ $value | printf "%.0f" }} requests to pool {{ $labels.pool }} failed in 5 min

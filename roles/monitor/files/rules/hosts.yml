@@ -3,18 +3,37 @@
 groups:
   - name: bulkhead-hosts
     rules:
+      - record: host:up
+        expr: max by (environment, host) (up)
+
       - alert: HostDown
-        expr: up{job="node"} == 0
-        for: 1m
-        labels: {severity: warning, code: host_unreachable, operations: suppress}
+        expr: host:up == 0
+        for: 15s
+        labels: {severity: critical, code: host_unreachable, operations: suppress}
         annotations:
           summary: "{{ $labels.host }} does not respond"
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
-            The monitors cannot scrape a host's node exporter. Start the host, or replace it with `bulkhead
-            host.replace`. If `status` reaches it, check its prometheus-node-exporter.service and the firewall.
+            The monitors reach no service of a host. Start it, or replace it with `bulkhead host.replace`. If it is in
+            DNS and you have no DNS failover, remove its address there. If `status` reaches it, check the firewall and
+            its certificate.
           covers: all_hosts_unreachable ledger_unreachable vip_owner_unknown postgres_fenced_unreachable
           runbook_url: docs/alerts.md#hostdown
+
+      # Alertmanager compares only labels of the same name.
+      - alert: HostRecentlyDown
+        expr: |
+          label_replace(label_replace(
+            max by (environment, host) (max_over_time(ALERTS{alertname="HostDown", alertstate="firing"}[5m])),
+          "repository", "$1", "host", "(.+)"), "member", "$1", "host", "(.+)")
+        labels: {severity: none}
+        annotations:
+          summary: "{{ $labels.host }} is down, or has just returned"
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            Fires with HostDown, and for five minutes after it. It goes to no receiver, and suppresses the alerts that
+            a dead host causes.
+          runbook_url: docs/alerts.md#hostrecentlydown
 
       - alert: ServiceStopped
         expr: bulkhead_unit_active == 0
@@ -57,6 +76,18 @@ groups:
             A file system is more than 85 % full. `status` shows what it holds, and the command that lists its largest
             directories.
           runbook_url: docs/alerts.md#diskspacelow
+
+      - alert: DiskBudgetLow
+        expr: bulkhead_disk_room_bytes < clamp_max(0.1 * bulkhead_disk_size_bytes, 10 * 2^30)
+        for: 30s
+        labels: {severity: warning, code: disk_space_low}
+        annotations:
+          summary: "{{ $labels.host }} has {{ $value | humanize1024 }}B of disk left above its reserve"
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            At the reserve, uploads, their backups and database copies stop, so that the database can continue.
+            `status` shows what uses the disk, and docs/disks.md how to free space.
+          runbook_url: docs/alerts.md#diskbudgetlow
 
       - alert: DiskFillingUp
         expr: |

@@ -51,7 +51,7 @@ groups:
 
       - alert: MetricsMissing
         expr: |
-          up{job="node"} == 1
+          max by (environment, host) (up) == 1
           unless on (environment, host) time() - bulkhead_metrics_timestamp_seconds < 60
         for: 1m
         labels: {severity: warning, code: service_stopped, operations: suppress}
@@ -59,8 +59,8 @@ groups:
           summary: "{{ $labels.host }} does not export Bulkhead's metrics"
           command: bulkhead --environment {{ $labels.environment }} logs {{ $labels.host }} --unit bulkhead-metrics
           description: >-
-            bulkhead-metrics.service is stopped or cannot write its file, so most alerts about this host cannot fire.
-            Check that /var has free space.
+            bulkhead-metrics.service or prometheus-node-exporter.service is stopped, or the first cannot write its file.
+            Most alerts about this host cannot fire. Check that /var has free space.
           runbook_url: docs/alerts.md#metricsmissing
 
       - alert: CollectorFailing

@@ -120,6 +120,8 @@ class RealDatabases(Remote):
 
     def inspect(self) -> Mapping[str, DatabaseHost]:
         nodes = self._nodes()
+        if any("host" in node.late for node in nodes.values()):  # it may only be busy
+            nodes = self._nodes()
         unreachable = [node for node in nodes.values() if node.unreachable is not None]
         # Once the primary has dropped a member, that one cannot be promoted while the others are stopped.
         has_primary = any(node.patroni and node.patroni.writable for node in nodes.values())
@@ -415,6 +417,7 @@ def member_of(
         now=float(answer["now"]),
         data_bytes=int(answer["data_bytes"]),
         free_bytes=int(answer["free_bytes"]),
+        reserve_bytes=int(answer.get("reserve_bytes", 0)),
         backups=tuple(map(_backup, answer["backups"])),
         problem=str(answer["problem"]),
         format=int(answer.get("format", 1)),

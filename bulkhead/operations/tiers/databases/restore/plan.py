@@ -39,6 +39,7 @@ class DatabaseHost:
     foreign: bool = False  # its database is not the one in the backups
     importing: bool = False
     paused: bool = False  # Patroni then neither starts nor stops PostgreSQL
+    reserve_bytes: int = 0  # of the disk budget. Copies leave it free, and a restore in place may use it
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,69 @@
+"""Renews the hosts' certificates after a deploy, for teams that rarely converge."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection, Mapping
+from datetime import UTC, datetime
+
+from cryptography import x509
+
+from bulkhead.cluster.connections import Connections
+from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.problem import listed
+from bulkhead.errors import FailedError
+from bulkhead.node.probes.node import CERTIFICATE
+from bulkhead.operations.skeleton import playbooks
+from bulkhead.status.certificates import renewal_period
+from bulkhead.status.facts import probe_hosts
+
+
+def renew(
+    inventory: Inventory, connections: Connections, skipped: Collection[str], say: Callable[[str], None]
+) -> None:
+    """Only reports a failure: the release is live, and the certificates are valid for months."""
+    if not inventory.variables.get("pki_renew_on_deploy"):
+        return
+    hosts = [host for name, host in inventory.everyone.items() if name not in skipped]
+    nodes = probe_hosts(inventory, connections, hosts, only=("certificates",))
+    due = {
+        host.name: names for host in hosts if (names := _names_if_due(host, nodes[host.name].certificates))
+    }
+    if not due:
+        return
+    if not all(_has_same_authorities(inventory.host(name), nodes[name].certificates) for name in due):
+        say("Warning: certificates are due, but the inventory has other CAs. Run: bulkhead status")
+        return
+    say(f"Renewing the certificates of {listed(due)}.")
+    # The same names, because this inventory may be older or newer than the last converge.
+    variables = {"renewed_names": due, "pki_names": "{{ renewed_names[inventory_hostname] }}"}
+    try:
+        playbooks.run_playbook(
+            "certificates", ["--limit", ",".join(due)], variables, again="converge", to_stderr=True
+        )
+    except FailedError:
+        say("Warning: some certificates were not renewed. Fix the cause above, then run: bulkhead converge")
+
+
+def _names_if_due(host: Host, files: Mapping[str, str]) -> list[str]:
+    """The certificate's names, the host's own first. `status` reports one that is missing or unreadable."""
+    if not host.variables.get("pki_certificate"):
+        with contextlib.suppress(KeyError, ValueError):
+            certificate = x509.load_pem_x509_certificate(files["node.crt"].encode())
+            is_due = certificate.not_valid_after_utc < datetime.now(UTC) + renewal_period(host, certificate)
+            if is_due or "node.crt.previous" in files:  # a service has not loaded it
+                subject = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+                others = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+                return list(dict.fromkeys(str(name.value) for name in (*subject, *others)))
+    return []
+
+
+def _has_same_authorities(host: Host, files: Mapping[str, str]) -> bool:
+    """An outdated secrets file must not bring back a CA that was replaced."""
+    variables = host.variables
+    texts = [variables.get("pki_ca_certificate", ""), *(variables.get("pki_trusted_certificates") or ())]
+    wanted, installed = (
+        {"".join(block.split()) for block in CERTIFICATE.findall(text)}
+        for text in ("\n".join(map(str, texts)), files.get("ca.crt", ""))
+    )
+    return wanted == installed and not variables.get("pki_second_ca_certificate")

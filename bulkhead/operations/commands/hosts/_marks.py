@@ -1,0 +1,49 @@
+"""Marks that a joining host takes over from its peers: maintenance mode, and stopped workers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.config.inventory import Host
+from bulkhead.node.load_balancers.probe import DRAIN_MAP
+from bulkhead.node.release.host import DRAIN_MARK
+from bulkhead.operations.skeleton.survey import Survey
+
+
+@dataclass(frozen=True)
+class Mark:
+    host: str
+    group: str
+    suffix: str  # of the application
+    path: str
+    content: str
+    title: str
+
+
+def inherited(survey: Survey, connections: Connections, joining: Sequence[str]) -> Iterator[Mark]:
+    """One peer in maintenance mode is enough. Workers must all be stopped, as after `db.copy`."""
+    kinds = (
+        ("load_balancers", str(DRAIN_MAP.with_name("maintenance{}.map")), any, "maintenance mode"),
+        ("workers", f"{DRAIN_MARK}{{}}", all, "stopped workers"),
+    )
+    for group, pattern, is_set, title in kinds:
+        hosts = [name for name in joining if name in survey.names(group)]
+        peers = [survey.inventory.host(name) for name in survey.established(group) if name not in joining]
+        for own in survey.inventory.per_application if hosts and peers else ():
+            path = pattern.format(own.suffix)
+            contents = _read(connections, peers, path)
+            if is_set(contents):
+                scope = f" of {own.application_name}" if survey.inventory.has_several else ""
+                yield from (
+                    Mark(host, group, own.suffix, path, max(contents), title + scope) for host in hosts
+                )
+
+
+def _read(connections: Connections, hosts: Sequence[Host], path: str) -> list[str]:
+    """The file on each host. A missing one is empty."""
+    outcomes = connections.map_hosts(
+        hosts, lambda host: connections.run(host, f"[ ! -e {path} ] || cat {path}")
+    )
+    return [result.stdout.strip() for result in answers_of(outcomes, doing=f"Reading {path}").values()]

@@ -1,0 +1,20 @@
+---
+all:
+  hosts:
+    host1: {ansible_host: 198.18.60.11}
+    host2: {ansible_host: 198.18.60.12}
+    host3: {ansible_host: 198.18.60.13}
+  children:
+    load_balancers: {hosts: {host1, host2, host3}}
+    app_servers: {hosts: {host1, host2, host3}}
+    databases: {hosts: {host1, host2, host3}}
+    workers: {hosts: {host1, host2, host3}}
+    brokers: {hosts: {host1, host2, host3}}
+    object_stores: {hosts: {host1, host2, host3}}
+    builders: {hosts: {host3, host2, host1}}
+    backups: {hosts: {host1, host2}}
+    monitors: {hosts: {host2, host3}}
+  vars:
+    lab_name: bulkhead-unattended
+    lab_network: 198.18.60.0/24
+    lab_disk_megabytes: 10240

@@ -1,0 +1,46 @@
+"""Pinned versions, and what happens without a converge."""
+
+import pytest
+
+from tests.lab_operator import INVENTORY, STATE, bulkhead, healthy_status, on, use_editable_inventory
+
+HOSTS = ("host1", "host2", "host3")
+CERTIFICATE = "openssl x509 -noout -in /etc/bulkhead/pki/node.crt"
+
+
+def test_pinned_releases_run():
+    assert "etcd_exposed" not in {notice["code"] for notice in healthy_status()["notices"]}
+    assert "3.5.30" in on("host1", "curl -s --cacert /etc/bulkhead/pki/ca.crt https://host1:2379/version")
+    assert on("host1", "rabbitmq-diagnostics --silent server_version") == "4.2.5"
+
+
+def test_deploy_renews_certificates_that_are_due(load):
+    def certificates(option):
+        return [on(host, f"{CERTIFICATE} {option}") for host in HOSTS]
+
+    serials, names = certificates("-serial"), certificates("-subject -ext subjectAltName")
+    bulkhead("deploy", "--yes")
+    assert certificates("-serial") == serials
+    (due := STATE / "inventory/group_vars/all/due.yml").write_text(
+        "{pki_validity_days: 825, pki_renew_before_days: 822}"
+    )
+    try:
+        with load.counted("a deploy renews the certificates") as counts:
+            bulkhead("deploy", "--yes")
+    finally:
+        due.unlink()
+    assert set(certificates("-serial")).isdisjoint(serials)
+    assert certificates("-subject -ext subjectAltName") == names
+    assert not counts.failed
+    healthy_status()
+
+
+def test_move_of_the_backups_is_announced(monkeypatch: pytest.MonkeyPatch):
+    use_editable_inventory(monkeypatch)
+    hosts = INVENTORY / "hosts.yml"
+    text = hosts.read_text().replace("    backups: {hosts: {host1, host2}}\n", "")
+    hosts.write_text(
+        text.replace("databases: {hosts: {host1, host2, host3}}", "databases: {hosts: {host3, host2, host1}}")
+    )
+    output = " ".join(bulkhead("converge", "databases", "--dry-run").split())
+    assert "the backups move from host1, host2 to host3, host2" in output

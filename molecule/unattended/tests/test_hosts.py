@@ -1,0 +1,168 @@
+"""What a dead host leaves behind, and what a new one inherits."""
+
+import json
+import shlex
+import time
+
+import pytest
+
+from bulkhead.config import inventory
+from tests.alert_faults import assert_series_exist
+from tests.lab_operator import (
+    RECOVERY_SECONDS,
+    bulkhead,
+    container,
+    create_machines,
+    destroy,
+    healthy_status,
+    on,
+    run,
+    status,
+    take_backup,
+)
+from tests.scenario import stays, wait_until
+from tests.sequence.site import Site
+from tests.webhook import Webhook
+
+HOSTS = {"host1": "198.18.60.11", "host2": "198.18.60.12", "host3": "198.18.60.13"}
+SYMPTOM_SECONDS = 200  # by then, the alerts for a dead host's services and its address would have arrived
+MIRROR = "/var/lib/bulkhead-uploads/media"
+SNAPSHOTS = "ls /var/lib/pgbackrest/volumes/uploads/snapshots"
+# Prints the time of each read from a standby, and whether that has the row.
+READER = """
+import os, sys, time, psycopg
+while True:
+    try:
+        with psycopg.connect(os.environ["DATABASE_URL"], port=5433, connect_timeout=2) as standby:
+            query = "SELECT count(*) FROM entries_row WHERE number = %s"
+            print(time.time(), standby.execute(query, [int(sys.argv[1])]).fetchone()[0], flush=True)
+    except psycopg.Error:
+        pass
+    time.sleep(0.2)
+"""
+
+
+def write_row(host, number=0):
+    site = Site(inventory.load())
+    wait_until(lambda: site.request("POST", f"/rows/{number}", HOSTS[host]), RECOVERY_SECONDS, "a write")
+
+
+def wait_until_alerts_clear():
+    query = "curl -s --cert node.crt --key node.key --cacert ca.crt https://host2:9090/api/v1/alerts"
+
+    def active():
+        alerts = json.loads(on("host2", f"cd /etc/bulkhead/pki && {query}"))["data"]["alerts"]
+        return {alert["labels"]["alertname"] for alert in alerts} - {"Heartbeat", "HostRecentlyDown"}
+
+    wait_until(lambda: not active(), 420, "no alert is active", poll_seconds=5)
+
+
+@pytest.mark.parametrize("role", ["mirror", "primary"])
+def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load, role):
+    leader = status()["database"]["leader"]
+    if role == "primary" and leader != "host1":
+        bulkhead("db.switchover", "--to", "host1", "--yes")
+    host = "host3" if role == "mirror" else "host1"
+    wait_until_alerts_clear()
+    webhook, message = Webhook(), f"last error at {time.time()}"
+    on(host, f"logger --priority user.err {message}; sleep 1")
+    with load.counted(f"{host} ({role}) dies"):
+        run("podman", "kill", container(host))
+        killed_at = time.time()
+        load.note_crash()
+        try:
+            alert = webhook.wait_for("host_unreachable", 120, host=host, severity="critical")
+            print(f"\n  notification after {alert.time - killed_at:.0f} s")
+            for target in ([], [host]):
+                assert message in bulkhead("logs", *target, "--errors", "--grep", "last error", exit_code=5)
+            if role == "mirror":
+                assert_standby_backs_up_the_uploads()
+            remaining = killed_at + SYMPTOM_SECONDS - time.time()
+            stays(lambda: time.sleep(3) or len(webhook.alerts()) == 1, remaining, "one notification")
+        finally:
+            run("podman", "start", container(host))
+        healthy_status("volume_backup_failed")
+        wait_until_alerts_clear()
+    firing = [alert.labels["alertname"] for alert in webhook.alerts() if alert.status == "firing"]
+    assert firing == ["HostDown"]
+    on("host2", f"systemctl start volume-backup@due && test ! -e {MIRROR}")
+
+
+def assert_standby_backs_up_the_uploads():
+    before = on("host1", SNAPSHOTS)
+    on("host2", f"systemctl start volume-backup@due && test ! -e {MIRROR}")  # today's backup exists
+    # As if a day had passed.
+    on("host2", """sed -i -E 's/"last": [0-9.]+/"last": 1/g' /var/lib/bulkhead-volume-backup/uploads.json""")
+    on("host2", f"systemctl start volume-backup@due && test -e {MIRROR}/numbered")
+    scheduled = on("host1", SNAPSHOTS)
+    bulkhead("volumes.backup", "uploads", "--yes")
+    assert len({before, scheduled, on("host1", SNAPSHOTS)}) == 3
+
+
+def test_rules_select_series_that_exist():
+    assert_series_exist("unattended")
+
+
+def test_only_the_sender_can_upload_a_journal():
+    """host1's sender is host3."""
+    request = "cd /etc/bulkhead/pki; curl -s --max-time 5 -w %{http_code} -o /dev/null --cacert ca.crt"
+    url, certificate = "https://host1:19532/", "--cert node.crt --key node.key"
+    assert on("host3", f"{request} {certificate} {url}") != "000"
+    assert on("host2", f"{request} {certificate} {url} || true") == "000"
+    assert on("host3", f"{request} {url} || true") == "000"
+
+
+def test_standby_that_missed_a_restore_serves_no_undone_row():
+    leader = status()["database"]["leader"]
+    frozen, live = "host3" if leader != "host3" else "host2", "host1"
+    undone = int(time.time())
+    take_backup()
+    target = int(time.time()) + 2
+    wait_until(lambda: time.time() > target + 1, 10, "the target time has passed")
+    write_row(live, undone)
+    command = f"/usr/local/lib/bulkhead/release run python -c {shlex.quote(READER)} {undone}"
+    for host in (frozen, live):
+        on(
+            host,
+            f"systemd-run --quiet --collect --unit=reader -p StandardOutput=truncate:/run/reads {command}",
+        )
+
+    def reads(host, since):
+        lines = (line.split() for line in on(host, "cat /run/reads").splitlines())
+        return [(float(at) - since, int(count)) for at, count in lines if float(at) > since]
+
+    wait_until(lambda: sum(count for _, count in reads(frozen, 0)) > 5, 60, "the standbys have the row")
+    run("podman", "pause", container(frozen))
+    try:
+        moment = time.strftime("%F %T UTC", time.gmtime(target))
+        bulkhead("db.restore", "--to", moment, "--no-backup", "--yes")
+    finally:
+        returned_at = time.time()
+        run("podman", "unpause", container(frozen))
+    healthy_status()
+    results = {host: reads(host, returned_at) for host in (frozen, live)}
+    for host in results:
+        on(host, "systemctl stop reader")
+        print(
+            f"\n  {host}: {len(results[host])} reads, undone rows at {[at for at, n in results[host] if n]}"
+        )
+    assert all(results.values())
+    assert not any(count for rows in results.values() for _, count in rows)
+
+
+def test_replaced_host_inherits_maintenance_mode_and_stopped_workers(tmp_path):
+    bulkhead("maintenance.on", "--yes")
+    bulkhead("db.dump", str(tmp_path / "dump"))
+    bulkhead("db.load", str(tmp_path / "dump"), "--no-backup", "--yes")
+    destroy("host2")
+    wait_until(lambda: status()["database"]["leader"] in ("host1", "host3"), 120, "a primary", poll_seconds=3)
+    create_machines()
+    bulkhead("host.replace", "host2", "--yes")
+    assert Site(inventory.load()).attempt("GET", "/", HOSTS["host2"])[1].startswith("503")
+    assert on("host2", "journalctl --quiet --grep='^Starting journal-queue-' || true") == ""
+    assert on("host2", "test -e /var/lib/pgbackrest/archive && echo repository") == "repository"
+    bulkhead("maintenance.off", "--yes")
+    for host in HOSTS:
+        bulkhead("undrain", host, "--yes")
+    write_row("host2")
+    healthy_status()

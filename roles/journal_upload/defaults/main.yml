@@ -1,0 +1,16 @@
+---
+# `bulkhead new` turns it on for several hosts. They must reach each other on port 19532.
+journal_upload_enabled: false
+
+# The host that keeps a copy of this one's journal, as {name, address}, and the name of the host whose copy this one keeps.
+journal_upload_receiver: {}
+journal_upload_sender: ""
+
+# The copy is for a host's last hours, not for its history.
+journal_upload_megabytes: 128
+
+journal_upload_address: "{{ node_address }}"
+
+# Directory of the host's key and certificates, and the group that can read the key (role pki).
+journal_upload_pki_directory: /etc/bulkhead/pki
+journal_upload_pki_group: bulkhead-pki
