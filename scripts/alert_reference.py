@@ -24,6 +24,7 @@ SLOW_SOURCES = {
     r"bulkhead_(backup_failed|backup_history_lost|wal_archive_gap)": 360,
     r"bulkhead_(cloud_address_misplaced|load_balancer_certificate_days|virtual_address_owners)": 120,
     r"bulkhead_request_queue_seconds_total": 120,
+    r"host:up offset 2m": 120,  # only if a host has just died
 }
 TITLES = {
     "application": "Application",

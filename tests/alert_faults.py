@@ -27,10 +27,11 @@ FAILING_REQUESTS = 25  # through each public address
 # The scenario in which a selector of the rules must match a series. The first pattern that matches applies.
 # For those without one, tests/policy/test_alerts.py checks that Bulkhead writes a metric of that name.
 _SCENARIOS = {
-    r'unit_failed|patch_|bulkhead_operation_(running|step|interrupted|end)|release=""': None,  # only at times
+    # These exist only at times.
+    r'ALERTS|unit_failed|patch_|bulkhead_operation_(running|step|interrupted|end)|release=""': None,
     r"cloud_address|load_balancer_certificate_days\{": None,  # no lab has them and a monitor
     "bulkhead_acme_": "three_hosts",
-    "bulkhead_disk_|^ALERTS": "unattended",
+    "bulkhead_disk_": "unattended",
     "object_store|uploads|dns|host_endpoint_up|load_balancer_drained": "dead_host",
     "bulkhead_timer_": "applications",
     'kind="beat"': "cluster",
@@ -81,7 +82,7 @@ def selectors() -> list[str]:
     """The selectors of series in all alert rules."""
     rules = " or ".join(alert.expression for alert in alerts().values())
     rules = re.sub(r"\b(by|on|group_left|group_right) \(.*?\)|, \"[^\"]*\"", "", rules)
-    tokens = re.findall(r"\b[a-z][\w:]*\b(?:\{.*?\}|(?! *\())", rules)
+    tokens = re.findall(r"\b[A-Za-z][\w:]*\b(?:\{.*?\}|(?! *\())", rules)
     return sorted(set(tokens) - {"and", "or", "unless", "offset", "group_left", "group_right"})
 
 

@@ -56,6 +56,7 @@ class Code(Enum):
     host_retired = WARNING, ALL, "A host has left the cluster, and its removal or replacement is unfinished"
     no_redundancy = NOTICE, ALL, "The cluster has one host, so any failure or reboot is an outage"
     default_not_adopted = NOTICE, ALL, "The project has not decided on settings that new projects have"
+    journal_not_uploaded = NOTICE, ALL, "A host has no connection to the one that keeps a copy of its journal"
     security_updates_pending = NOTICE, ALL, "Security updates can be installed"
     reboot_pending = NOTICE, ALL, "Installed updates need a reboot"
     package_lists_stale = NOTICE, ALL, "apt's list of security updates is missing or older than 7 d"

@@ -159,6 +159,7 @@ class HostFacts:
     object_store: garage.GarageMember | None = None
     maintenance_mode: bool = False
     memory: tuple[MemoryUse, ...] = ()
+    uploads_journal: bool | None = None  # collected only where the inventory enables it
 
     @property
     def outdated(self) -> bool:

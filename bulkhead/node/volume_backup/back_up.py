@@ -178,6 +178,7 @@ def _send(settings: Settings, volume: Volume, store: Store, accept_deletions: bo
         with watched(lambda: _require_disk_space(settings, store)):
             restic.back_up(at, file, report, parent=good, accepted=accepted)
     except ReserveError:
+        restic.run("unlock")
         restic.run("prune", "--max-repack-size=0")  # deletes what this attempt has sent
         raise
     _apply_retention(settings, volume, store, restic)

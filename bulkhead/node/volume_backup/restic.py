@@ -179,7 +179,8 @@ class Restic:
                     elif message.get("message_type") in ("error", "exit_error"):
                         errors.append(_error_text(message))
             except OSError:
-                process.terminate()  # it removes its lock
+                process.terminate()
+                process.communicate()  # with a closed pipe, it would die before it has removed its lock
                 raise
         # Files may be deleted while restic reads the volume.
         serious = [text for text in errors if not GONE.search(text)]

@@ -8,8 +8,12 @@ from rich.console import RenderableType
 
 from bulkhead.cluster import disks
 from bulkhead.config import fence
+from bulkhead.config._journals import receivers
+from bulkhead.config.tiers import JOURNAL_PORT
+from bulkhead.node._journal_upload import uploads_journal
 from bulkhead.node.application.memory_use import memory_use
 from bulkhead.status import _defaults, drift, hosts, memory, updates
+from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Updates
 from bulkhead.status.hosts import Releases
 from bulkhead.status.judge import Judge
@@ -76,6 +80,7 @@ def _request(request: Request) -> None:
         request.services.append("bulkhead-disk.service")
     if request.host.variables.get("journal_upload_enabled") and len(request.inventory.everyone) > 1:
         request.services.append("bulkhead-journal-tls.service")
+        request.parts.append(uploads_journal)
     if request.is_in("app_servers") or request.is_in("workers"):
         request.parts.append(memory_use)
 
@@ -92,10 +97,20 @@ def _parse(response: Response) -> Fields:
         "fence": parsed("fence", lambda reported: fence.parse(reported["record"])),
         "has_data": parsed("fence", lambda reported: bool(reported["has_data"])),
         "updates": parsed("updates", lambda report: Updates(**report)),
+        "uploads_journal": parsed("uploads_journal", bool),
         "firewall": parsed("firewall", bool),
         "memory": parsed("memory_use", lambda entries: memory.parse(response.host, entries)) or (),
         "version": response.parts.get("version"),
     }
+
+
+def _check_journal_copies(judge: Judge) -> None:
+    nodes = judge.facts.nodes
+    for sender, receiver in receivers(nodes).items():
+        if nodes[sender].uploads_journal is False and nodes[receiver].unreachable is None:
+            message = f"{sender} does not upload its journal to {receiver}, port {JOURNAL_PORT.first}"
+            hint = judge.journal(sender, "bulkhead-journal-upload")
+            judge.report(Code.journal_not_uploaded, sender, message, hint)
 
 
 def _check(judge: Judge) -> Fields:
@@ -104,6 +119,7 @@ def _check(judge: Judge) -> Fields:
     hosts.firewalls(judge)
     drift.drift(judge)
     _defaults.check(judge)
+    _check_journal_copies(judge)
     return {**fields, "memory": memory.check(judge)}
 
 

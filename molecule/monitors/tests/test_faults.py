@@ -162,7 +162,6 @@ def test_faults_of_every_tier_deliver_their_alerts() -> None:
         Fault("the same, for one host", "WorkerDown", nullcontext(), host="app1"),
         Fault("a host has a wrong password", "DatabaseLoginRefused", wrong_password("app1"), host="app1"),
         Fault("a volume refuses writes", "VolumeWriteFailed", read_only, volume="volume1"),
-        Fault("a load balancer loses power", "HostDown", killed("lb2"), host="lb2"),
         Fault("an application server freezes", "ServerDown", frozen(["app1"], POOL, "all"), host="app1"),
         Fault("a standby's Patroni freezes", "PatroniUnresponsive", frozen([other], "patroni"), host=other),
         Fault("a member of etcd freezes", "EtcdMemberUnhealthy", frozen([standby], "etcd"), host=standby),
@@ -180,8 +179,10 @@ def test_faults_of_every_tier_deliver_their_alerts() -> None:
         ),
         full_disk("app1"),
     ]
-    with injected(faults) as results:
-        assert late(results) == []
+    # Afterwards, because HostDown would stand for the view's failures.
+    dead_host = [Fault("a load balancer loses power", "HostDown", killed("lb2"), host="lb2")]
+    with injected(faults) as results, injected(dead_host) as later_results:
+        assert late([*results, *later_results]) == []
 
 
 @contextmanager

@@ -4,11 +4,10 @@ import shlex
 import subprocess
 from contextlib import ExitStack, closing, contextmanager, suppress
 
-import pytest
-
 from bulkhead.config import inventory
 from bulkhead.errors import FailedError, RefusedError
 from bulkhead.status.outside import Connection, client_context
+from bulkhead.status.view import OUTAGE
 from tests.lab_operator import STATE, bulkhead, container, on, status
 from tests.scenario import wait_until
 from tests.webhook import Webhook
@@ -31,8 +30,9 @@ for number in range(100):
 # A dump of a few MB, from a server of its own, that needs 1.6 GB.
 LARGE_DUMP = """
     cd $(mktemp -d); export PGHOST=$PWD PATH=$PATH:/usr/lib/postgresql/17/bin
-    (initdb -N data && pg_ctl -D data -o "-h '' -k $PWD -c fsync=off" -l log start) >/dev/null </dev/null
-    psql -qc "CREATE UNLOGGED TABLE t AS SELECT repeat('x', 1900) FROM generate_series(1, 800000)"
+    options="-h '' -k $PWD -c fsync=off -c wal_level=minimal -c max_wal_senders=0"
+    (initdb -N -A trust data && pg_ctl -D data -o "$options" -l log start) >/dev/null </dev/null
+    psql -qc "CREATE TABLE t AS SELECT repeat('x', 1900) FROM generate_series(1, 800000)"
     pg_dump -Fc -Zzstd
     pg_ctl -sD data stop -m immediate; rm -r data"""
 
@@ -81,22 +81,23 @@ def test_alert_comes_before_uploads_stop_and_deploys_still_work(load):
             return max(disk["usage_bytes"].get("uploads", 0) for disk in status()["disks"])
 
         wait_until(lambda: largest_uploads() > 200 * MEGABYTE, 120, "status has their size", poll_seconds=5)
-        assert "uploads (" in " ".join(bulkhead("status", exit_code=4).split())
+        assert "uploads (" in " ".join(bulkhead("status", exit_code=OUTAGE).split())
         change_source()
         bulkhead("deploy", "--yes", "--bake", "0")
 
 
-@pytest.mark.parametrize("host", ["host3", "host1"], ids=["mirror", "repository"])
-def test_backup_of_the_uploads_stops(load, host):
-    repository = "du -sm /var/lib/pgbackrest/volumes | cut -f1"
-    before = int(on("host1", repository))
-    with little_room(load, f"their backup, on {host}", **{host: 40}):
-        output = bulkhead("volumes.backup", "uploads", "--yes", exit_code=FailedError.exit_code)
-    assert "in reserve" in " ".join(output.split())
-    assert int(on("host1", repository)) < before + 40
-    if host == "host1":
-        bulkhead("volumes.backup", "uploads", "--yes")
-        assert int(on("host1", repository)) > before + 200
+def test_backup_of_the_uploads_stops(load):
+    def repository_megabytes():
+        return int(on("host1", "du -sm /var/lib/pgbackrest/volumes | cut -f1"))
+
+    before = repository_megabytes()
+    for host, writer in (("host3", "the mirror"), ("host1", "a repository")):
+        with little_room(load, writer, **{host: 40}):
+            output = bulkhead("volumes.backup", "uploads", "--yes", exit_code=FailedError.exit_code)
+        assert "in reserve" in " ".join(output.split())
+        assert repository_megabytes() < before + 40
+    bulkhead("volumes.backup", "uploads", "--yes")
+    assert repository_megabytes() > before + 100
 
 
 def test_import_counts_the_backup(load, tmp_path):

@@ -99,8 +99,30 @@ def assert_standby_backs_up_the_uploads():
     assert len({before, scheduled, on("host1", SNAPSHOTS)}) == 3
 
 
+def test_reboot_by_patch_notifies_nobody():
+    wait_until_alerts_clear()
+    webhook = Webhook()
+    bulkhead("patch", "host1", "--reboot", "--yes")
+    wait_until_alerts_clear()
+    assert webhook.alerts() == []
+
+
 def test_rules_select_series_that_exist():
     assert_series_exist("unattended")
+
+
+def test_status_reports_a_journal_that_is_not_uploaded():
+    def senders():
+        return [
+            notice["subject"] for notice in status()["notices"] if notice["code"] == "journal_not_uploaded"
+        ]
+
+    wait_until(lambda: not senders(), 60, "all hosts upload")
+    on("host2", "systemctl stop bulkhead-journal-upload")
+    try:
+        assert senders() == ["host2"]
+    finally:
+        on("host2", "systemctl start bulkhead-journal-upload")
 
 
 def test_only_the_sender_can_upload_a_journal():

@@ -1,8 +1,9 @@
 ---
-# Debian builds systemd-journal-remote without a check of the client's certificate, so socat terminates TLS.
+# Debian builds systemd-journal-remote without a check of the client's certificate, so socat terminates TLS. `status`
+# uses ss of iproute2.
 - name: Install systemd's journal upload
   bulkhead_packages:
-    name: [socat, systemd-journal-remote]
+    name: [iproute2, socat, systemd-journal-remote]
     policy_rc_d: 101
 
 - name: Write the units and the size of the copy

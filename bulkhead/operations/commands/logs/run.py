@@ -162,7 +162,7 @@ class Merge:
             # Not if some of its entries have arrived, which the copy would repeat.
             if not self._query.follow and host not in self._responded and (holder := self._read_copy(host)):
                 self.pending.add(host + _COPY)
-                outcome = f"Reading the copy of its log on {holder}, which has no requests."
+                outcome = f"Reading the copy of its log on {holder}."
             note(f"{host}: {reason.rstrip('.')}. {outcome}")
 
 

@@ -23,9 +23,9 @@ groups:
       # Alertmanager compares only labels of the same name.
       - alert: HostRecentlyDown
         expr: |
-          label_replace(label_replace(
-            max by (environment, host) (max_over_time(ALERTS{alertname="HostDown", alertstate="firing"}[5m])),
-          "repository", "$1", "host", "(.+)"), "member", "$1", "host", "(.+)")
+          label_replace(label_replace(max by (environment, host) (
+            max_over_time(ALERTS{alertname="HostDown",alertstate="firing"}[5m])
+          ), "repository", "$1", "host", "(.+)"), "member", "$1", "host", "(.+)")
         labels: {severity: none}
         annotations:
           summary: "{{ $labels.host }} is down, or has just returned"
