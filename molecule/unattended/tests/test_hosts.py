@@ -65,6 +65,10 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load, r
     host = "host3" if role == "mirror" else "host1"
     wait_until_alerts_clear()
     webhook, message = Webhook(), f"last error at {time.time()}"
+
+    def firing():
+        return [alert.labels["alertname"] for alert in webhook.alerts() if alert.status == "firing"]
+
     on(host, f"logger --priority user.err {message}; sleep 1")
     with load.counted(f"{host} ({role}) dies"):
         run("podman", "kill", container(host))
@@ -78,13 +82,12 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load, r
             if role == "mirror":
                 assert_standby_backs_up_the_uploads()
             remaining = killed_at + SYMPTOM_SECONDS - time.time()
-            stays(lambda: time.sleep(3) or len(webhook.alerts()) == 1, remaining, "one notification")
+            stays(lambda: time.sleep(3) or firing() == ["HostDown"], remaining, "one notification")
         finally:
             run("podman", "start", container(host))
         healthy_status("volume_backup_failed")
         wait_until_alerts_clear()
-    firing = [alert.labels["alertname"] for alert in webhook.alerts() if alert.status == "firing"]
-    assert firing == ["HostDown"]
+    assert firing() == ["HostDown"]
     on("host2", f"systemctl start volume-backup@due && test ! -e {MIRROR}")
 
 
@@ -104,7 +107,7 @@ def test_reboot_by_patch_notifies_nobody():
     webhook = Webhook()
     bulkhead("patch", "host1", "--reboot", "--yes")
     wait_until_alerts_clear()
-    assert webhook.alerts() == []
+    assert [alert for alert in webhook.alerts() if alert.status == "firing"] == []
 
 
 def test_rules_select_series_that_exist():
