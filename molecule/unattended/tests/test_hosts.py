@@ -160,6 +160,8 @@ def test_standby_that_missed_a_restore_serves_no_undone_row():
     run("podman", "pause", container(frozen))
     try:
         moment = time.strftime("%F %T UTC", time.gmtime(target))
+        members = "patronictl -c /etc/patroni/config.yml list"
+        wait_until(lambda: frozen not in on(live, members), 120, "Patroni has dropped it", poll_seconds=2)
         bulkhead("db.restore", "--to", moment, "--no-backup", "--yes")
     finally:
         returned_at = time.time()

@@ -21,8 +21,6 @@ def turn_on(operation: Operation, connections: Connections, allow: str | None) -
     exceptions = f", except for {listed(networks)}" if networks else ""
     operation.say(f"Users get the maintenance page, with status 503{exceptions}.")
     operation.say("Workers, schedulers, open streams and TCP pools keep running.")
-    if operation.inventory.hosts("monitors"):
-        operation.say("The monitors will report that the site is down. See: bulkhead silence --help")
     if operation.confirm("Close the site?"):
         _switch(operation, connections, "on", *networks)
         operation.say("Maintenance mode is on. To open the site, run: bulkhead maintenance.off")
