@@ -4,8 +4,6 @@ import json
 import shlex
 import time
 
-import pytest
-
 from bulkhead.config import inventory
 from tests.alert_faults import assert_series_exist
 from tests.lab_operator import (
@@ -57,12 +55,11 @@ def wait_until_alerts_clear():
     wait_until(lambda: not active(), 420, "no alert is active", poll_seconds=5)
 
 
-@pytest.mark.parametrize("role", ["mirror", "primary"])
-def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load, role):
-    leader = status()["database"]["leader"]
-    if role == "primary" and leader != "host1":
-        bulkhead("db.switchover", "--to", "host1", "--yes")
-    host = "host3" if role == "mirror" else "host1"
+def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load):
+    """It is the primary and a monitor, and has the mirror of the uploads."""
+    host = "host3"
+    if status()["database"]["leader"] != host:
+        bulkhead("db.switchover", "--to", host, "--yes")
     wait_until_alerts_clear()
     webhook, message = Webhook(), f"last error at {time.time()}"
 
@@ -70,7 +67,7 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load, r
         return [alert.labels["alertname"] for alert in webhook.alerts() if alert.status == "firing"]
 
     on(host, f"logger --priority user.err {message}; sleep 1")
-    with load.counted(f"{host} ({role}) dies"):
+    with load.counted(f"{host} dies"):
         run("podman", "kill", container(host))
         killed_at = time.time()
         load.note_crash()
@@ -79,13 +76,12 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load, r
             print(f"\n  notification after {alert.time - killed_at:.0f} s")
             for target in ([], [host]):
                 assert message in bulkhead("logs", *target, "--errors", "--grep", "last error", exit_code=5)
-            if role == "mirror":
-                assert_standby_backs_up_the_uploads()
+            assert_standby_backs_up_the_uploads()
             remaining = killed_at + SYMPTOM_SECONDS - time.time()
             stays(lambda: time.sleep(3) or firing() == ["HostDown"], remaining, "one notification")
         finally:
             run("podman", "start", container(host))
-        healthy_status("volume_backup_failed")
+        healthy_status()
         wait_until_alerts_clear()
     assert firing() == ["HostDown"]
     on("host2", f"systemctl start volume-backup@due && test ! -e {MIRROR}")
