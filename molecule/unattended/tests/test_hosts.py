@@ -59,7 +59,7 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load):
     """It is the primary and a monitor, and has the mirror of the uploads."""
     host = "host3"
     if status()["database"]["leader"] != host:
-        bulkhead("db.switchover", "--to", host, "--yes")
+        bulkhead("db.switchover", host, "--yes")
     wait_until_alerts_clear()
     webhook, message = Webhook(), f"last error at {time.time()}"
 
