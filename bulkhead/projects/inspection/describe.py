@@ -53,6 +53,11 @@ _NOT_BUILT = {
     "createsuperuser",
     "loaddata",
 }
+# Manifests of hosting platforms, by the end of their paths.
+_MANIFESTS = (
+    *("fly.toml", "fly.*.toml", "app.json", "heroku.yml", "render.yaml", "railway.json", "railway.toml"),
+    *("config/deploy.yml", ".do/app.yaml", ".platform.app.yaml", "Dockerrun.aws.json"),
+)
 # Names that do not identify an application.
 _GENERIC = {"app", "application", "backend", "code", "config", "project", "server", "src", "web"}
 
@@ -122,6 +127,14 @@ def _unread(settings: Settings, module: str, description: Description) -> None:
         description.remark("No settings module was found. Correct the import in the overlay.")
     if example := lacking(settings.layout, module):
         description.remark(f"The project may expect a copy of {example}. Add it to the overlay's directory.")
+    layout = settings.layout
+    for pattern in _MANIFESTS:
+        for path in layout.tree.below(PurePosixPath(), pattern):
+            if path.parents[pattern.count("/")] in (layout.home, *layout.home.parents):
+                description.remark(
+                    f"{path} was not read. Carry over its workers (`processes`), release steps (`migrate`), "
+                    "time limits and variables."
+                )
     for path, line in settings.layout.tree.unparsed.items():
         description.remark(
             f"{path}, line {line}: this Python cannot parse it. Variables that it needs may be missing."

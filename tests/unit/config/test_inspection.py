@@ -727,3 +727,9 @@ def test_subdomains_of_the_sites_own_name_stay_allowed(host, is_kept, tmp_path):
     settings = f'import os\nDOMAIN = os.environ["DOMAIN"]\nALLOWED_HOSTS = [{host}]\n'
     *_, text = inspected(tmp_path, {"shop/settings.py": settings})
     assert ("acme_names" in text, "ALLOWED_HOSTS.append" in overlay_of(tmp_path)) == (is_kept, is_kept)
+
+
+def test_manifests_of_other_platforms_are_named(tmp_path: Path) -> None:
+    manifests = {"fly.toml": "", "config/deploy.yml": "", "mobile/app.json": "{}"}
+    *_, text = inspected(tmp_path, {"shop/settings.py": STARTED, **manifests})
+    assert [name for name in manifests if f"# {name} " in text] == ["fly.toml", "config/deploy.yml"]
