@@ -12,8 +12,8 @@ __etcd_program: >-
      else '/usr/bin/etcd' }}
 __etcd_is_custom: "{{ etcd_program | length > 0 or etcd_version | string | length > 0 }}"
 
-# For etcd_version: a package of Debian 14, whose program also runs on Debian 13. Mirrors drop a package when a later one
-# replaces it. Debian's snapshot archive keeps it, under its SHA-1.
+# For etcd_version: a package of Debian 14, whose program also runs on Debian 13. Mirrors drop a package when a later
+# one replaces it. Debian's snapshot archive keeps it, under its SHA-1.
 __etcd_package: 3.5.30-2
 __etcd_package_checksums:
   amd64:
