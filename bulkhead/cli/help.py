@@ -126,6 +126,7 @@ EXAMPLES = {
     "secrets.edit": "",
     "secrets.set": "EMAIL_URL",
     "settings": "",
+    "settings.import": "../shop/.env",
     "silence": "db2 --for 2h --reason 'replacing a disk'",
     "ssh": "host1",
     "status": "--json",

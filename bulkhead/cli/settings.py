@@ -18,6 +18,14 @@ def settings(_context: Context, json: bool = False) -> None:
     show(as_json=json)
 
 
+@operation(optional_operand="file", file="A .env file, or the output of `heroku config`. Default: a pipe.")
+def _import(_context: Context, file: str | None = None, yes: bool = False, dry_run: bool = False) -> None:
+    """Import the variables of an existing site."""
+    from bulkhead.projects.variables._run import operate
+
+    operate(file, yes=yes, dry_run=dry_run)
+
+
 @operation(name="A name of application.secrets, or site_password.")
 def set_secret(_context: Context, name: str) -> None:
     """Set one of the application's secrets, from a prompt or a pipe."""
@@ -54,3 +62,8 @@ def replace_ca(_context: Context, yes: bool = False, dry_run: bool = False) -> N
 
 secrets = Collection("secrets", edit, rekey, replace_ca, set=set_secret)
 secrets.add_task(project.secrets, "generate", default=True)  # `bulkhead secrets`
+
+variables = Collection("settings")
+variables.add_task(settings, "show", default=True)  # `bulkhead settings`
+_import._name = "import"  # a keyword of Python. The task finds its operand by this name
+variables.add_task(_import)

@@ -132,6 +132,10 @@ class Application(Model):
     secrets: tuple[VariableName, ...] = Field(
         (), description="Names of secret settings. Their values are in `application_secrets`, in the vault."
     )
+    supplied_secrets: tuple[VariableName, ...] = Field(
+        (),
+        description="Those of `secrets` that are never generated, such as API keys.",
+    )
     aliases: dict[VariableName, VariableName] = Field(
         default_factory=dict,
         description="Other names for settings that Bulkhead derives: `{DB_PASSWORD: DATABASE_PASSWORD}`.",

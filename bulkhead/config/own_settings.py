@@ -16,7 +16,7 @@ Settings = dict[str, dict[str, str]]  # `values`, `secrets` and `aliases`, each 
 
 DEPLOYED_FIELDS = {
     *("source", "ref", "directory", "overlay", "requirements", "python", "frontends", "build", "after"),
-    *("environment", "secrets", "aliases", "checks"),
+    *("environment", "secrets", "supplied_secrets", "aliases", "checks"),
 }
 
 

@@ -212,7 +212,11 @@ def make(path: Path, *, vault: bool) -> list[str]:
                 f"The description of {own.application_name} is not valid.",
                 hint="\n  ".join(map(str, problems)),
             )
-        full = complete(full, own.environment_name, application.secrets, own.suffix)
+        supplied = (
+            () if "lab_name" in own.variables else application.supplied_secrets
+        )  # a lab calls no service
+        names = [name for name in application.secrets if name not in supplied]
+        full = complete(full, own.environment_name, names, own.suffix)
     if not file.text:
         write(path, full, vault=vault or file.is_vault)
     elif full != present or (vault and not file.is_vault and not file.has_encrypted_values):

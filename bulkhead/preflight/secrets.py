@@ -57,13 +57,19 @@ def _missing(cluster: Cluster) -> list[Problem]:
     if suffix:  # its passwords derive from one
         missing = [vault_name(PASSWORD, suffix)] if "postgres_application_password" in missing else []
     values = cluster.variable(APPLICATION_SECRETS, {})
+    supplied: list[str] = []
     if application is not None and isinstance(values, dict) and not cluster.is_broken(APPLICATION_SECRETS):
-        missing += [
-            f"{vault_name(APPLICATION_SECRETS, suffix)}.{name}"
-            for name in application.secrets
-            if not values.get(name)
-        ]
+        unset = [name for name in application.secrets if not values.get(name)]
+        missing += [f"{vault_name(APPLICATION_SECRETS, suffix)}.{name}" for name in unset]
+        supplied = [name for name in unset if name in application.supplied_secrets]
     if not missing:
         return []
-    names = ", ".join(missing)
-    return [Problem(_PLACE, f"these secrets have no value: {names}", names, MAKE_SECRETS)]
+    names, hints = ", ".join(missing), []
+    if supplied:
+        app = f" --app {suffix[1:]}" if suffix else ""
+        hints.append(
+            f"Run `bulkhead secrets.set {supplied[0]}{app}`, or `bulkhead settings.import FILE{app}`."
+        )
+    if len(missing) > len(supplied):
+        hints.append(MAKE_SECRETS)
+    return [Problem(_PLACE, f"these secrets have no value: {names}", names, " ".join(hints))]

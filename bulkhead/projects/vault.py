@@ -23,7 +23,7 @@ from bulkhead.projects.files import secrets_path
 from bulkhead.terminal import screen
 
 
-def _open() -> SecretsFile:
+def opened() -> SecretsFile:
     file = SecretsFile.at(secrets_path()[0])
     if not file.text:
         raise SettingsError(f"{file.path} has no secrets yet.", hint="Generate them: bulkhead secrets")
@@ -43,7 +43,7 @@ def set_secret(name: str) -> None:
             f"{name} is not in application.secrets ({listed(names)}).",
             hint="Add it there first. For the cluster's own secrets, run: bulkhead secrets.edit",
         )
-    file = _open()
+    file = opened()
     try:
         value = (
             getpass.getpass(f"{name}: ")
@@ -68,7 +68,7 @@ def set_secret(name: str) -> None:
 
 
 def edit() -> None:
-    file = _open()
+    file = opened()
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
     memory = os.environ.get("XDG_RUNTIME_DIR", "")  # keeps the clear text off the disk
     with tempfile.TemporaryDirectory(dir=memory if os.access(memory, os.W_OK) else None) as directory:

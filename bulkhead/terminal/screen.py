@@ -36,7 +36,17 @@ _environment: str | None = None
 _application = ""
 # Commands that take --app. With several applications, these need it, and the others default to all.
 OF_ONE_APPLICATION = (
-    *("deploy", "rollback", "releases", "settings", "secrets.set", "app.check", "app.restart", "app.run"),
+    *(
+        "deploy",
+        "rollback",
+        "releases",
+        "settings",
+        "secrets.set",
+        "settings.import",
+        "app.check",
+        "app.restart",
+        "app.run",
+    ),
     *("db.copy", "db.dump", "db.import", "db.load", "db.shell", "maintenance.off", "maintenance.on"),
     *("queues", "dead-letters", "dead-letters.discard", "dead-letters.retry", "workers.restart"),
     "uploads.import",

@@ -31,6 +31,10 @@ _EMPTY = {"int": "0", "float": "0", "bool": "False", "json": "{}"}
 _BOOLEAN = re.compile(
     r"(?i)(?!not |bool\()([\w.]*bool\w*\(.*\)|.*cast=bool.*\)|.* == '(true|1)'|.* in [(\[{].*'true'.*)"
 )
+# Required keys that no other service issues. A random value for any other would only fail later.
+_OWN_KEY = re.compile(
+    r"(DJANGO_)?SECRET_KEY|(\w+_)?((FERNET|ENCRYPTION)_KEY|JWT_(SECRET|SECRET_KEY|SIGNING_KEY))"
+)
 _RANDOM = "random, unless you put a value into secrets.yml"
 
 
@@ -165,8 +169,12 @@ def _provide(variables: Iterable[Variable], description: Description) -> None:
         ]
         if known:
             description.aliases[name] = Line(known[0])
-        elif is_secret(name):
+        elif _OWN_KEY.fullmatch(name):
             description.secrets[name] = Line(None, _RANDOM)
+        elif is_secret(name):
+            description.secrets[name] = Line(None)
+            supplied = description.application.get("supplied_secrets", Line([])).value
+            description.application["supplied_secrets"] = Line([*supplied, name], "never generated")
         elif name.endswith("TRUSTED_ORIGINS") and variable.kind != "json":
             description.varying[name] = Line(f"https://{_FIRST}")
         elif name.endswith("HOSTS") or SITE_SETTING.fullmatch(name):

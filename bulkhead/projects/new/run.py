@@ -62,7 +62,7 @@ def operate(request: Request) -> None:
     _report(root, environment)
     if "\n# " in files[inspection.FILE] and request.app:
         print(f"Read the comments in {root / inspection.FILE}.")
-    commands = ("bulkhead converge", "bulkhead deploy")
+    commands = (f"bulkhead {step}" for step in _next_steps(environment))
     print("\nNext:", f"cd {shlex.quote(str(root))}", *commands, sep="\n  ")
 
 
@@ -92,7 +92,7 @@ def add_environment(name: str, request: Request) -> None:
         raise
     _report(directory, environment)
     print("The application's secrets are random. Set those of other services with `secrets.set`.")
-    print("\nNext:", *(f"bulkhead --env {name} {step}" for step in ("converge", "deploy")), sep="\n  ")
+    print("\nNext:", *(f"bulkhead --env {name} {step}" for step in _next_steps(environment)), sep="\n  ")
 
 
 class _Named(Model):
@@ -130,9 +130,12 @@ class _Design:
 
     def write(self, root: Path, environment: Environment) -> None:
         project.write(root, environment.files())
-        values = secrets.complete(
-            self._secrets, environment.name, environment.application.get("secrets") or ()
-        )
+        names = [
+            name
+            for name in environment.application.get("secrets") or ()
+            if name not in _supplied(environment)
+        ]
+        values = secrets.complete(self._secrets, environment.name, names)
         secrets.write(root / environment.directory / project.SECRETS, values, vault=True)
         known = (root / KNOWN_HOSTS).read_text().rstrip() + "\n" if (root / KNOWN_HOSTS).exists() else ""
         project.write(root, {KNOWN_HOSTS: known + host_keys.trusted(self._hosts)})
@@ -218,14 +221,28 @@ def _member(host: Host, facts: survey.Facts, node_address: str) -> NewHost:
     )
 
 
+def _supplied(environment: Environment) -> Sequence[str]:
+    """The secrets that only the operator has."""
+    return environment.application.get("supplied_secrets") or ()
+
+
+def _next_steps(environment: Environment) -> list[str]:
+    return [*(f"secrets.set {name}" for name in _supplied(environment)), "converge", "deploy"]
+
+
 def _report(directory: Path, environment: Environment) -> None:
     print(f"Created {directory}:", *environment.summary(), sep="\n", flush=True)
     os.environ["ANSIBLE_INVENTORY"] = places.ansible_inventory(environment.name)
     try:
-        playbooks.check()
+        if not _supplied(environment):  # otherwise the converge checks, once they have values
+            playbooks.check()
     except SettingsError:
         raise SettingsError(
             f"{directory} has the problems above. No host was changed.",
             hint=f"Fix them, then run there: bulkhead --environment {environment.name} check",
         ) from None
     print("", *environment.notes(), sep="\n")
+    if _supplied(environment):
+        print(
+            "Some secrets need your values. To take all from an existing site: bulkhead settings.import FILE"
+        )

@@ -1,0 +1,133 @@
+"""`bulkhead settings.import`: adds a site's variables to the vault and the description."""
+
+from __future__ import annotations
+
+import json
+import sys
+import textwrap
+from collections.abc import Iterator, Mapping
+from contextlib import nullcontext
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from bulkhead.config import applications, inventory
+from bulkhead.config.ansible_values import Verbatim, first_template
+from bulkhead.config.places import project
+from bulkhead.config.secrets import APPLICATION_SECRETS
+from bulkhead.errors import SettingsError
+from bulkhead.projects import vault
+from bulkhead.projects.applications.yaml_file import YamlFile, defining
+from bulkhead.projects.variables import _plan, _read
+from bulkhead.terminal import screen
+
+_MAX_BYTES = 10_000_000
+_WIDTH = 100
+
+
+def operate(source: str | None, *, yes: bool, dry_run: bool) -> None:
+    variables = _read.variables(_content(source), source or "The input")
+    own, secrets = inventory.load(), vault.opened()
+    plan = _plan.decide(variables, own.application, own.variables.get("application_environment") or ())
+    path = (applications.VARIABLE, own.application_name, "application") if own.suffix else ("application",)
+    file = defining(path[0])
+    if file is None or not file.resolve().is_relative_to(project().resolve()):
+        raise SettingsError("This project describes no application.", hint="Run: bulkhead app.inspect PATH")
+    description = _described(YamlFile(file), path, plan, own.application)
+    parent = applications.vault_name(APPLICATION_SECRETS, own.suffix)
+    present = secrets.values.get(parent) or {}
+    values = {name: Verbatim(text) if first_template(text) else text for name, text in plan.secrets.items()}
+    edited = secrets.completed(secrets.values | {parent: present | values}, vault=False)
+
+    print(*_summary(plan, own, present, file), sep="\n")
+    if dry_run or not (plan.secrets or plan.plain):
+        print("Nothing was changed.")
+        return
+    screen.confirm("Import them?", yes=yes)
+    edited.save()  # first: values without their names do no harm
+    file.write_bytes(description.encode())
+    print(
+        screen.typed_again(
+            "Imported. To review the result, run: bulkhead settings. To apply it: bulkhead deploy"
+        )
+    )
+
+
+def _content(source: str | None) -> bytes:
+    if not source and sys.stdin.isatty():
+        raise SettingsError("There is nothing to import.", hint="Run: bulkhead settings.import FILE")
+    try:
+        with Path(source).expanduser().open("rb") if source else nullcontext(sys.stdin.buffer) as stream:
+            content = stream.read(_MAX_BYTES + 1)
+    except OSError as error:
+        raise SettingsError(f"Cannot read {source}: {error.strerror}.", hint="Pass a .env file.") from None
+    if len(content) > _MAX_BYTES:
+        raise SettingsError("The input has more than 10 MB.", hint="Pass a .env file.")
+    return content
+
+
+def _described(
+    file: YamlFile, path: tuple[str, ...], plan: _plan.Plan, application: Mapping[str, Any]
+) -> str:
+    """The description with the plain values, and the names of the secrets."""
+    if names := [name for name in plan.secrets if name not in (application.get("secrets") or ())]:
+        entry = _as_block(file.entry(*path, "secrets") or "secrets:\n")
+        items = [line for line in entry.splitlines() if line.lstrip().startswith("- ")]
+        indent = items[0].partition("-")[0] if items else "  "
+        file.set(entry + "".join(f"{indent}- {_quoted(name)}\n" for name in names), *path, "secrets")
+    placeholders = [name for name in plan.secrets if name in (application.get("environment") or ())]
+    if plan.plain or placeholders:
+        file.set(_as_block(file.entry(*path, "environment") or "environment:\n"), *path, "environment")
+        for name, value in plan.plain.items():
+            file.set(f"{_quoted(name)}: {json.dumps(value)}", *path, "environment", name)
+        for name in placeholders:
+            file.set("", *path, "environment", name)
+        if yaml.safe_load(file.entry(*path, "environment").replace("!unsafe", "")) == {"environment": None}:
+            file.set("", *path, "environment")
+    return file.text
+
+
+def _quoted(name: str) -> str:
+    """YAML would read a name such as NO or NULL as another type."""
+    return name if yaml.safe_load(name) == name else json.dumps(name)
+
+
+def _as_block(entry: str) -> str:
+    """An entry in brackets or braces, with one item on each line."""
+    root = yaml.compose(entry)
+    assert root is not None
+    ((key, node),) = root.value
+    if not getattr(node, "flow_style", False):
+        return entry
+
+    def text(first: yaml.Node, last: yaml.Node) -> str:
+        return entry[first.start_mark.index : last.end_mark.index]
+
+    items = [text(*item) if isinstance(item, tuple) else f"- {text(item, item)}" for item in node.value]
+    comment = entry[node.end_mark.index :].rstrip()
+    return f"{key.value}:{comment}\n" + "".join(f"  {item}\n" for item in items)
+
+
+def _summary(
+    plan: _plan.Plan, own: inventory.Inventory, present: Mapping[str, Any], file: Path
+) -> Iterator[str]:
+    def section(title: str, names: list[str]) -> list[str]:
+        lines = textwrap.wrap(", ".join(names), _WIDTH, initial_indent="  ", subsequent_indent="  ")
+        return [f"{title}:", *lines] if names else []
+
+    replaced = [name for name, value in plan.secrets.items() if present.get(name, value) != value]
+    yield from section(f"To the vault of {own.environment_name}", [*plan.secrets])
+    yield from section("Of those, these replace another value", replaced)
+    yield from section(
+        f"To {file}, for all environments", [f"{name}={value}" for name, value in plan.plain.items()]
+    )
+    for reason, names in plan.left_out.items():
+        yield from section(f"Left out, because {reason}", [ascii(name)[1:-1][:60] for name in names])
+    described = own.application.get("secrets") or ()
+    yield from section(
+        "Still without a value", [name for name in described if name not in {*present, *plan.secrets}]
+    )
+    key = next((name for name in described if name.endswith("SECRET_KEY")), None)
+    if key and key not in plan.secrets:
+        yield f"Warning: there is no {key} to import, so the old site's logins will not be valid."
