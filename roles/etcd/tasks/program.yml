@@ -23,8 +23,9 @@
   register: __etcd_binary
 
 - name: Download the pinned release
-  ansible.builtin.shell:
-    cmd: "{{ lookup('ansible.builtin.template', 'download.sh.j2') }}"
+  ansible.builtin.command:
+    argv: [sh, -c, "{{ lookup('ansible.builtin.template', 'download.sh.j2') }}"]
+    expand_argument_vars: false
     creates: "{{ __etcd_program }}"
   when: etcd_program | length == 0 and not __etcd_binary.stat.exists
   any_errors_fatal: true

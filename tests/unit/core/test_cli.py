@@ -28,7 +28,7 @@ def test_command_names() -> None:
     assert set(namespace.task_names) == {
         "new", "app.inspect", "app.run", "secrets.generate", "check", "converge", "lab.up", "lab.down",
         "app.add", "app.remove", "app.delete",
-        "app.check", "app.restart", "settings", "secrets.set", "secrets.edit",
+        "app.check", "app.restart", "settings.show", "settings.import", "secrets.set", "secrets.edit",
         "secrets.rekey", "secrets.replace-ca", "db.load", "maintenance.on", "maintenance.off",
         "environment.add", "ssh", "db.shell", "db.dump",
         "uploads.import",
