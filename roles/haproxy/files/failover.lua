@@ -6,6 +6,8 @@ local POLL_MILLISECONDS = 200
 local FAILOVER_SECONDS = 60
 -- For the application to reconnect, and to work off the held requests.
 local RECOVERY_SECONDS = 15
+-- After this host was frozen for that long, a restore may have undone its standby's rows. The checks must catch up.
+local FROZEN_SECONDS, THAW_SECONDS = 15, 10
 -- A map, because health checks cannot call Lua. Its keys are `running`, and the back ends whose primary is suspect.
 local FLAGS = ...
 
@@ -13,6 +15,18 @@ local watched, suspects, stalled = {}, {}, {}
 for _, argument in ipairs({ select(2, ...) }) do
     local role, name, seconds = argument:match("(.+):(.+):(.+)")
     watched[name] = { role = role, stall_seconds = tonumber(seconds), healthy_at = 0, down_at = 0 }
+end
+
+local polled_at, thawed_at = os.time(), 0
+
+-- By the system's clock, because HAProxy's own skips a freeze.
+local function is_thawing()
+    local now = os.time()
+    if now - polled_at > FROZEN_SECONDS then
+        thawed_at = now
+    end
+    polled_at = now
+    return now >= thawed_at and now < thawed_at + THAW_SECONDS
 end
 
 local function set_flag(key, is_set)
@@ -72,9 +86,14 @@ local function is_failing_over(backend, is_healthy, state)
 end
 
 local function poll()
-    local is_running = false
+    local is_running, distrusts_standbys = false, is_thawing()
     for name, state in pairs(watched) do
         local backend = core.backends[name]
+        if distrusts_standbys and state.role == "standby" then
+            for _, server in pairs(backend.servers) do
+                server:shut_sess()
+            end
+        end
         local down, is_healthy = inspect(backend)
         close_lost_sessions(backend, down, state)
         if state.role ~= "standby" then
@@ -113,6 +132,8 @@ core.register_action("await_check", { "http-req", "tcp-req" }, function(_, name)
         core.msleep(POLL_MILLISECONDS)
     end
 end, 1)
+
+core.register_fetches("is_thawing", is_thawing)
 
 -- `lua.failing_server(BACKEND)` is a random server that is down only because the checked page returns 500.
 core.register_fetches("failing_server", function(_, backend)
