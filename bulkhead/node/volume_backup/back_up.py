@@ -8,7 +8,7 @@ import os
 import ssl
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, nullcontext
 from http.client import NOT_FOUND, OK, HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Any
@@ -174,8 +174,9 @@ def _send(settings: Settings, volume: Volume, store: Store, accept_deletions: bo
             running = {"store": store.name, "since": at, "percent": int(100 * fraction)}
             state.note(volume.id, running=running)
 
+    has_no_budget = _config_of(settings, store, "_disk", store.space_password)[0] == NOT_FOUND
     try:
-        with watched(lambda: _require_disk_space(settings, store)):
+        with nullcontext() if has_no_budget else watched(lambda: _require_disk_space(settings, store)):
             restic.back_up(at, file, report, parent=good, accepted=accepted)
     except ReserveError:
         restic.run("unlock")

@@ -4,6 +4,7 @@ import json
 import shlex
 import time
 
+from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory
 from tests.alert_faults import assert_series_exist
 from tests.lab_operator import (
@@ -18,7 +19,7 @@ from tests.lab_operator import (
     status,
     take_backup,
 )
-from tests.scenario import stays, wait_until
+from tests.scenario import wait_until
 from tests.sequence.site import Site
 from tests.webhook import Webhook
 
@@ -78,7 +79,7 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load):
                 assert message in bulkhead("logs", *target, "--errors", "--grep", "last error", exit_code=5)
             assert_standby_backs_up_the_uploads()
             remaining = killed_at + SYMPTOM_SECONDS - time.time()
-            stays(lambda: time.sleep(3) or firing() == ["HostDown"], remaining, "one notification")
+            poll_until(lambda: firing() != ["HostDown"], seconds=remaining, poll_seconds=3)
         finally:
             run("podman", "start", container(host))
         healthy_status()

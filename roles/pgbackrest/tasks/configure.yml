@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: [sed, --quiet, p, /etc/pgbackrest/repositories]
   check_mode: false # read-only
-  changed_when: false
+  changed_when: false # read-only
   failed_when: false # a new host has no such file
   register: __pgbackrest_before
 
