@@ -254,7 +254,7 @@ def test_nobody_was_notified(operator):
         }
 
     operator.run("bulkhead alerts.test")
-    assert poll_until(delivered, seconds=60) == {"TestNotification"}
+    assert poll_until(delivered, seconds=60, poll_seconds=2) == {"TestNotification"}
 
 
 def test_maintenance_mode_with_a_dead_host(operator):
