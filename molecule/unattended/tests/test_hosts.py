@@ -37,7 +37,7 @@ while True:
             print(time.time(), standby.execute(query, [int(sys.argv[1])]).fetchone()[0], flush=True)
     except psycopg.Error:
         pass
-    time.sleep(0.2)
+    time.sleep(0.2)  # the rate of the reads
 """
 
 
