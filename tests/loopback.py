@@ -101,28 +101,40 @@ def garage(directory: Path, key: dict[str, str]) -> Iterator[str]:
 
 
 @contextlib.contextmanager
-def pooled_postgres() -> Iterator[int]:
-    """The port of a PgBouncer in transaction mode, with a single connection to the database `postgres`."""
+def postgres(*packages: str) -> Iterator[tuple[Path, dict[str, Any]]]:
+    """The directory of the packages, and the options with which to run PostgreSQL's clients as `postgres`."""
     package = re.findall(r"postgresql-\d+", run("apt-cache", "depends", "postgresql"))[0]
-    with debian(package, "pgbouncer") as (root, environment):
-        programs, home = next(root.glob("usr/lib/postgresql/*/bin")), root / "home"
+    with debian(package, package.replace("-", "-client-"), *packages) as (root, environment):
+        programs, home, port = next(root.glob("usr/lib/postgresql/*/bin")), root / "home", free_port()
         home.mkdir()
         home.chmod(0o1777)
+        environment |= {"PATH": f"{programs}:{os.defpath}", "PGPORT": str(port)}
+        environment |= {"PGHOST": "127.0.0.1", "PGUSER": "postgres"}
         options = {"env": environment, "cwd": home, "user": None if os.getuid() else "nobody"}
-        direct, pooled = free_port(), free_port()
-        run(programs / "initdb", "--no-sync", "--auth=trust", "--username=postgres", "data", **options)
-        (home / "pgbouncer.ini").write_text(
+        run("initdb", "--no-sync", "--auth=trust", "--username=postgres", "data", **options)
+        with server(port, "postgres", "-D", "data", "-F", "-k", home, "--jit=off", **options) as process:
+            try:
+                run(
+                    "sh",
+                    "-c",
+                    "for _ in $(seq 300); do pg_isready && exit; sleep .1; done; exit 1",
+                    **options,
+                )
+                yield root, options
+            finally:
+                process.send_signal(signal.SIGINT)  # SIGKILL would leak its shared memory
+                process.wait()
+
+
+@contextlib.contextmanager
+def pooled_postgres() -> Iterator[int]:
+    """The port of a PgBouncer in transaction mode, with a single connection to the database `postgres`."""
+    with postgres("pgbouncer") as (root, options):
+        direct, pooled = options["env"]["PGPORT"], free_port()
+        (options["cwd"] / "pgbouncer.ini").write_text(
             f"[databases]\npostgres = host=127.0.0.1 port={direct} user=postgres\n[pgbouncer]\n"
             f"listen_addr = 127.0.0.1\nlisten_port = {pooled}\nunix_socket_dir =\nauth_type = any\n"
             "pool_mode = transaction\ndefault_pool_size = 1\nserver_login_retry = 1\n"
         )
-        arguments = ("-D", "data", "-F", "-p", direct, "-k", home, "--jit=off")
-        with (
-            server(direct, programs / "postgres", *arguments, **options) as postgres,
-            server(pooled, root / "usr/sbin/pgbouncer", "--quiet", "pgbouncer.ini", **options),
-        ):
-            try:
-                yield pooled
-            finally:
-                postgres.send_signal(signal.SIGINT)  # SIGKILL would leak its shared memory
-                postgres.wait()
+        with server(pooled, root / "usr/sbin/pgbouncer", "--quiet", "pgbouncer.ini", **options):
+            yield pooled

@@ -1,4 +1,4 @@
-"""A file of `pg_dump --format=custom`. The primary reads it, so the controller needs no PostgreSQL."""
+"""What to restore from a dump that another server wrote."""
 
 from __future__ import annotations
 
@@ -22,6 +22,8 @@ _PRIVILEGED = ("EVENT TRIGGER ", "COMMENT - EVENT TRIGGER ", "COMMENT - EXTENSIO
 
 @dataclass(frozen=True)
 class DumpFile:
+    """A dump in custom format. Released with 0.4.0, and kept for code that imports it."""
+
     path: Path
 
     def check(self) -> None:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from secrets import token_hex
+from typing import IO, Any
 
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections, answers_of
@@ -42,6 +43,11 @@ DUMP = (
 # Not psql, which would execute backslash commands. The swap commits synchronously, and with it all rows.
 LOAD = (
     "env PGOPTIONS=-csynchronous_commit=off pg_restore --exit-on-error --no-owner --no-tablespaces"
+    f" --host=/run/postgresql --username={INCOMING} --dbname={INCOMING}"
+)
+# Its input must start with \\restrict. A psql that lacks that command stops there.
+_PSQL = (
+    "env PGOPTIONS=-csynchronous_commit=off psql --no-psqlrc --quiet --set=ON_ERROR_STOP=1 --output=/dev/null"
     f" --host=/run/postgresql --username={INCOMING} --dbname={INCOMING}"
 )
 ENTRIES = "/run/postgresql/bulkhead-load.list"
@@ -82,6 +88,14 @@ def _step(actions: Actions, host: Host, step: str, seconds: float = STEP_SECONDS
 
 def _as_postgres(command: str) -> str:
     return f"cd / && sudo -n -- runuser -u postgres -- {command}"
+
+
+def _from_directory(options: str) -> str:
+    """A pg_restore of the directory that arrives as tar. Its table of contents can name any file on the host,
+    so it runs as a temporary user. systemd deletes that user's /var/tmp afterwards."""
+    script = f"mkdir /var/tmp/dump && cd /var/tmp/dump && tar --extract && pg_restore {options} ."
+    sandbox = "-p DynamicUser=yes -p PrivateTmp=yes -p PrivateNetwork=yes"
+    return f"sudo -n -- systemd-run --pipe --wait --quiet --collect {sandbox} sh -c {shlex.quote(script)}"
 
 
 def choose_host(members: Mapping[str, DatabaseHost], taken: Sequence[str]) -> DatabaseHost:
@@ -231,11 +245,12 @@ class TargetEnvironment(Remote):
     def archive(self) -> None:
         RealDatabases(self._inventory, self._connections, self._actions).archive_present(self.primary.name)
 
-    def read_dump(self, file: Path, options: str) -> str:
+    def read_dump(self, file: Path | IO[bytes], options: str, *, is_directory: bool = False) -> str:
         """The output of a pg_restore that needs only the start of the file, and no database."""
         output = bytearray()
-        with file.open("rb") as stream:
-            End(self.primary, _as_postgres(f"pg_restore {options}"), "pg_restore").run(output.extend, stream)
+        command = _from_directory(options) if is_directory else _as_postgres(f"pg_restore {options}")
+        with file.open("rb") if isinstance(file, Path) else nullcontext(file) as stream:
+            End(self.primary, command, "pg_restore").run(output.extend, stream)
         return output.decode(errors="replace")
 
     def require_space(self, size_bytes: int) -> None:
@@ -269,6 +284,15 @@ class TargetEnvironment(Remote):
         self._actions.run(self.primary, write, input="\n".join(ids) + "\n", timeout_seconds=STEP_SECONDS)
         command = _as_postgres(f"{LOAD} {FOREIGN} --use-list={ENTRIES} && cat >/dev/null")
         return End(self.primary, command, "pg_restore")
+
+    def load_sql(self) -> End:
+        return End(self.primary, _as_postgres(_PSQL), "psql")
+
+    def load_directory(self) -> End:
+        """Its input is a tar archive of the directory, with a file `entries` for --use-list."""
+        options = f"--no-owner --no-tablespaces {FOREIGN} --use-list=entries --file=-"
+        script = f"{_from_directory(f'{options} --restrict-key={token_hex(32)}')} | ({_as_postgres(_PSQL)})"
+        return End(self.primary, f"bash -o pipefail -c {shlex.quote(script)}", "pg_restore")
 
     def require_lock(self) -> None:
         if self._actions.lock:

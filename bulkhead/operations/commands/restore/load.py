@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.relay import relay
-from bulkhead.errors import HostError, RefusedError
-from bulkhead.operations.commands.restore import dump_file, fill
+from bulkhead.cluster.relay import End, Writer, relay
+from bulkhead.errors import FailedError, HostError, RefusedError
+from bulkhead.operations.commands.restore import _dumps, fill
 from bulkhead.operations.commands.restore.fill_hosts import INCOMING, Database, TargetEnvironment
 from bulkhead.operations.commands.restore.replacement import DISK_CHECK_SECONDS as DISK_CHECK_SECONDS
 from bulkhead.operations.commands.restore.replacement import Replacement
@@ -18,50 +21,76 @@ from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.status.units import byte_count
 from bulkhead.terminal.text import plural
 
-EXPANSION = 5  # an estimate for compression and indexes, so the load also watches the disks
+EXPANSION = _dumps.Archive.expansion
+_VERSION = 17  # of PostgreSQL, as in the role postgres
+_NEWER = (
+    f"The cluster runs PostgreSQL {_VERSION}. Create the dump with `pg_dump --format=plain`, and remove what "
+    "that version does not know."
+)
 
 
 @dataclass(frozen=True)
 class LoadPlan:
-    file: dump_file.DumpFile
+    file: Writer
     entries: list[str]
     extensions: dict[str, str]  # those that the superuser creates, with their schemas
     backup: bool
     collation: str = "C"
+    reader: Callable[[], End] | None = None  # instead of a pg_restore of the entries
 
 
 def operate(operation: Operation, connections: Connections, path: Path, *, backup: bool) -> None:
-    (file := dump_file.DumpFile(path)).check()
-    size = path.stat().st_size
+    dump = _dumps.of_path(path)
     with operation.locked(connections) as actions:
         target = TargetEnvironment(operation.inventory, connections, actions)
         old = target.inspect()
         fill.require_no_replication(old, target.name)
-        contents, schema = target.read_dump(path, "--list"), target.read_dump(path, "--schema-only --file=-")
-        if not (tables := contents.count(" TABLE DATA ")):
+        contents = _inspect(dump, target)
+        if not (tables := contents.tables):
             raise RefusedError(f"{path} has no table data.", hint="Dump the whole database, with its rows.")
-        expected = replace(old, bytes=size * EXPANSION, extensions=dump_file.extensions(schema))
+        expected = replace(old, bytes=dump.size * dump.expansion, extensions=contents.extensions)
         fill.require_loadable(expected, old, target)
         extensions = fill.privileged_extensions(expected, old)
-        entries = dump_file.restorable(contents, extensions.values())
         collation = operation.inventory.application.get("collation") or old.collation
-        plan = LoadPlan(file, entries, extensions, backup, collation)
+        reader = partial(dump.reader, target, contents, extensions.values())
+        plan = LoadPlan(dump, [], extensions, backup, collation, reader)
         workers = [host.name for host in target.workers]
         operation.say(f"Replace the database of {target.name} with {path} ({plural(tables, 'table')})")
         operation.say(f"  backup      {'first, of the current data' if backup else 'none'}")
         operation.say(f"  DELETES     database {target.database} ({byte_count(old.bytes)}), after the load")
         if collation != old.collation:
             operation.say(f"  collation   changes from {old.collation} to {collation}")
+        if contents.version > _VERSION:
+            operation.say(
+                f"  WARNING     it is from PostgreSQL {contents.version}, and may not load in {_VERSION}"
+            )
         if workers:
             operation.say(f"  stops       workers, schedulers and timers on {', '.join(workers)}")
         if not operation.confirm(f"Delete the data of {target.name}?", answer=target.name):
             return
-        with operation.record(file=path.name, bytes=size) as record:
-            new = Load(target, record, plan).run(old)
+        with operation.record(file=path.name, bytes=dump.size) as record:
+            try:
+                new = Load(target, record, plan).run(old)
+            except FailedError as error:
+                if contents.version > _VERSION:
+                    error.hint = (
+                        f"The dump is from PostgreSQL {contents.version}. {_NEWER}\n  {error.hint}".strip()
+                    )
+                raise
     operation.say(f"{target.name} has the data of {path}.")
     migrate = operation.inventory.application.get("migrate") or ()
     for line in (*fill.migration_lines(old, new, migrate), *fill.worker_lines(workers)):
         operation.say(line)
+
+
+def _inspect(dump: _dumps.Archive, target: TargetEnvironment) -> _dumps.Contents:
+    try:
+        return dump.inspect(target)
+    except HostError as error:
+        if version := re.search(r"unsupported version \((\S+)\)", error.message):
+            message = f"{dump.path} is from a newer pg_dump: its archive format is {version[1]}."
+            raise RefusedError(message, hint=_NEWER) from None
+        raise
 
 
 class Load(Replacement):
@@ -75,7 +104,9 @@ class Load(Replacement):
             self._back_up()
         self._steps.step("load the dump into a new database", host=target.primary.name)
         target.prepare(plan.extensions, plan.collation)
-        relay(plan.file, target.load_entries(plan.entries), self._progress())
+        relay(
+            plan.file, plan.reader() if plan.reader else target.load_entries(plan.entries), self._progress()
+        )
         target.adopt()
         self._record("loaded")
         if plan.backup:
