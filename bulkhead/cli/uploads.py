@@ -13,17 +13,25 @@ from bulkhead.terminal.screen import operation
 
 @operation(
     optional_operand="directory",
-    directory="A copy of MEDIA_ROOT on this machine. Default: the cluster's former volume.",
+    directory="A copy of MEDIA_ROOT on this machine, or a bucket as https://ENDPOINT/BUCKET/PREFIX. "
+    "Default: the cluster's former volume.",
 )
 def import_(
     _context: Context, directory: str | None = None, yes: bool = False, dry_run: bool = False
 ) -> None:
     """Move existing uploads into the cluster's object store."""
+    from bulkhead.cluster._bucket import SourceBucket
+    from bulkhead.config.backups import UploadsBucket
     from bulkhead.operations.commands.uploads import operate
+    from bulkhead.projects.new import options
 
+    bucket = None
+    if directory and "://" in directory:
+        described = UploadsBucket.model_validate(options.bucket(directory, "The source"))
+        bucket = SourceBucket(directory, described, list(options.bucket_keys("The source").values()))
     name = shlex.join(["uploads.import", *filter(None, [directory])])
     with session(name, yes, dry_run, kind="uploads.import") as run:
-        operate(*run, directory)
+        operate(*run, directory, bucket)
 
 
 import_.__name__ = "import"  # a Python keyword

@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 import tarfile
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
+from bulkhead.cluster._bucket import SourceBucket
 from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import last_line
@@ -45,13 +46,20 @@ TRY_STORAGE = (
 GUIDE = "See docs/uploads.md, Move existing uploads in."
 
 
-def operate(operation: Operation, connections: Connections, directory: str | None) -> None:
+def operate(
+    operation: Operation, connections: Connections, directory: str | None, bucket: SourceBucket | None = None
+) -> None:
+    """With a `bucket`, `directory` is its URL."""
     if not operation.inventory.hosts(GROUP):
         raise SettingsError(f"The inventory has no group {GROUP}.", hint=GUIDE)
     if directory is None:
         _move_volume(operation, connections)
+    elif bucket:
+        _send(operation, connections, directory, bucket.files(), bucket.add_to)
     else:
-        _send_directory(operation, connections, Path(directory).expanduser())
+        root = Path(directory).expanduser()
+        files = {path.relative_to(root): size for path, size in files_in(root).items()}
+        _send(operation, connections, str(root), files, lambda archive, path: archive.add(root / path, path))
 
 
 def _move_volume(operation: Operation, connections: Connections) -> None:
@@ -131,8 +139,14 @@ def _size(connections: Connections, host: Host) -> str:
     return f"{files:,} files, {byte_count(size)}"
 
 
-def _send_directory(operation: Operation, connections: Connections, root: Path) -> None:
-    files, host = files_in(root), operation.inventory.hosts(GROUP)[-1]
+def _send(
+    operation: Operation,
+    connections: Connections,
+    root: str,
+    files: Mapping[Path, int],
+    add: Callable[[tarfile.TarFile, Path], None],
+) -> None:
+    host = operation.inventory.hosts(GROUP)[-1]
     operation.say(
         f"Copy {len(files):,} files, {byte_count(sum(files.values()))} from {root} to the object store of "
         f"{operation.inventory.environment_name}, which has {_size(connections, host)}. None is overwritten."
@@ -144,11 +158,11 @@ def _send_directory(operation: Operation, connections: Connections, root: Path) 
     steps = Steps(len(all_batches))
     with operation.locked(connections) as actions, operation.record():
         for batch in all_batches:
-            steps.step(f"{len(batch)} files, from {batch[0].relative_to(root)}", host=host.name)
+            steps.step(f"{len(batch)} files, from {batch[0]}", host=host.name)
             with tempfile.NamedTemporaryFile() as file:
                 with tarfile.open(file.name, "w", dereference=True) as archive:
                     for path in batch:
-                        archive.add(path, path.relative_to(root))
+                        add(archive, path)
                 connections.put(host, Path(file.name), ARCHIVE, mode=0o600, timeout_seconds=COPY_SECONDS)
             if (
                 result := actions.run(

@@ -77,20 +77,20 @@ def _domain(domain: str) -> str:
             return name
     raise SettingsError(
         f"{domain!r} in --domain is not a DNS name.",
-        hint="Example: --domain example.org,www.example.org. For wildcards, see docs/certificates.md.",
+        hint="Example: --domain example.org,www.example.org. Add wildcards to public_names afterwards.",
     )
 
 
-def bucket(option: str) -> dict[str, Any]:
+def bucket(option: str, label: str = "--uploads") -> dict[str, Any]:
     """The value of `uploads_s3`, from the URL of --uploads."""
     hint = "Write https://ENDPOINT/BUCKET, or https://ENDPOINT/BUCKET?region=REGION."
     try:
         url = urlsplit(option)
         endpoint, port = url.hostname or "", url.port
     except ValueError:
-        raise SettingsError("--uploads is not a URL.", hint=hint) from None
+        raise SettingsError(f"{label} is not a URL.", hint=hint) from None
     if url.scheme != "https" or url.username or url.password:
-        raise SettingsError("--uploads must be an HTTPS URL without credentials.", hint=hint)
+        raise SettingsError(f"{label} must be an HTTPS URL without credentials.", hint=hint)
     name, _, path = url.path.strip("/").partition("/")
     in_endpoint = re.findall(r"^s3\.([a-z0-9-]+)\.[^.]+\.", endpoint)
     # Services without regions accept AWS's default.
@@ -100,11 +100,11 @@ def bucket(option: str) -> dict[str, Any]:
     value |= {"path": f"/{path}"} if path else {}
     value |= dict(zip(("key", "secret"), BUCKET_KEYS, strict=True))
     if problems := problems_with(UploadsBucket, value, ""):
-        raise SettingsError(f"The {problems[0].where} in --uploads {problems[0].what}.", hint=hint)
+        raise SettingsError(f"The {problems[0].where} in {label.lower()} {problems[0].what}.", hint=hint)
     return value
 
 
-def bucket_keys() -> dict[str, str]:
+def bucket_keys(label: str = "--uploads") -> dict[str, str]:
     """The bucket's credentials, from the environment or a prompt. Never from AWS's usual variables, which
     would put the operator's own keys on the hosts."""
     keys = {}
@@ -112,7 +112,7 @@ def bucket_keys() -> dict[str, str]:
         keys[secret] = _secret(variable, variable)
         if not re.fullmatch(r"[!-z~]+", keys[secret]):
             raise SettingsError(
-                f"--uploads needs a valid key in {variable}.",
+                f"{label} needs a valid key in {variable}.",
                 hint=f"Set {' and '.join(BUCKET_KEYS.values())} to a key for this bucket only.",
             )
     return keys

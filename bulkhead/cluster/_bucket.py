@@ -1,0 +1,78 @@
+"""Reads the files of somebody else's S3 bucket."""
+
+from __future__ import annotations
+
+import contextlib
+import tarfile
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from bulkhead.config.backups import UploadsBucket
+from bulkhead.errors import FailedError, SettingsError
+
+_NAME_BYTES = 255
+
+
+class SourceBucket:
+    def __init__(self, url: str, bucket: UploadsBucket, keys: Sequence[str]) -> None:
+        import boto3  # slow
+        from botocore.config import Config
+
+        self._url, self._name = url, bucket.bucket
+        self._prefix = f"{bucket.path.strip('/')}/".lstrip("/")
+        # With explicit keys, boto3 looks for no others.
+        self._client = boto3.client(
+            "s3",
+            endpoint_url=bucket.storage_options(()).get("endpoint_url"),
+            region_name=bucket.region,
+            aws_access_key_id=keys[0],
+            aws_secret_access_key=keys[1],
+            config=Config(s3={"addressing_style": "path"}, connect_timeout=10, retries={"max_attempts": 3}),
+        )
+
+    def files(self) -> dict[Path, int]:
+        """Every file with its size. Raises SettingsError if one cannot be imported."""
+        with self._reading(""):
+            pages = self._client.get_paginator("list_objects_v2").paginate(
+                Bucket=self._name, Prefix=self._prefix
+            )
+            rows = [row for page in pages for row in page.get("Contents", ())]
+        # Consoles create an empty object for each folder.
+        sizes = {
+            row["Key"].removeprefix(self._prefix): row["Size"] for row in rows if not row["Key"].endswith("/")
+        }
+        for key in sizes:
+            parts = key.split("/")
+            is_below_file = any("/".join(parts[:count]) in sizes for count in range(1, len(parts)))
+            if is_below_file or any(
+                part in ("", ".", "..") or len(part.encode()) > _NAME_BYTES for part in parts
+            ):
+                raise SettingsError(
+                    f"The key {key!r} in {self._url} cannot be the path of a file.",
+                    hint="Rename or delete it, in a copy of the bucket if the site is live.",
+                )
+        if not sizes:
+            raise SettingsError(f"{self._url} has no files.", hint="Check the path after the bucket's name.")
+        return {Path(key): size for key, size in sizes.items()}
+
+    def add_to(self, archive: tarfile.TarFile, path: Path) -> None:
+        with self._reading(f"{path} in "):
+            try:
+                response = self._client.get_object(Bucket=self._name, Key=f"{self._prefix}{path}")
+            except self._client.exceptions.NoSuchKey:
+                return  # the live site has deleted it meanwhile
+            entry = tarfile.TarInfo(str(path))
+            entry.size, entry.mtime = response["ContentLength"], response["LastModified"].timestamp()
+            archive.addfile(entry, response["Body"])
+
+    @contextlib.contextmanager
+    def _reading(self, prefix: str) -> Iterator[None]:
+        from botocore.exceptions import BotoCoreError, ClientError
+
+        try:
+            yield
+        except (BotoCoreError, ClientError) as error:
+            raise FailedError(
+                f"Cannot read {prefix}{self._url}: {error}",
+                hint="Check the URL, its region, and that the key may list and read the bucket.",
+            ) from None
