@@ -20,7 +20,7 @@ SINCE_VERSION_2 = (
         "mail",
     ),
     *("eager_tasks", "development", "open_permissions", "unset", "empty", "django", "incomplete"),
-    *("lost_tasks", "unconfirmed_tasks", "overwritten_uploads"),
+    *("lost_tasks", "unconfirmed_tasks", "overwritten_uploads", "env_file", "own_storage", "database_url"),
 )
 OF_PAGES = ("page", "redirect", "asset", "mixed_content", "no_page")
 Waiver = Annotated[
@@ -37,7 +37,7 @@ class Checks(Model):
     waive: tuple[Waiver, ...] = Field(
         (), description="Checks to skip, or settings to leave out of all checks.", examples=["[localhost]"]
     )
-    version: Literal[1, 2] = Field(1, description="Checks that were added in a later version only warn.")
+    version: Literal[1, 2, 3] = Field(1, description="Checks that were added in a later version only warn.")
 
     def blocks(self, check: str, *, is_certain: bool) -> bool:
         return self.strict and is_certain and (check in NAMES or self.version >= 2)

@@ -169,3 +169,48 @@ def test_a_url_that_asks_for_a_password(monkeypatch):
     assert f"http://{address} rejected the user name and password in application.source" in refused
     assert "s3cret" not in refused
     assert "write the slash as %2F" in unclear
+
+
+NEW = {"checks": {"version": 3}}
+
+
+def test_env_file_of_a_new_project_lacks_the_clusters_variables(tmp_path):
+    kept = "# keep\r\nMODE=sandbox\r\n"
+    text = f'export DATABASE_NAME=dev\r\nTOKEN="a\r\nb"\r\n{kept}'
+    write(tmp_path, {"requirements.txt": "", ".env.example": "TOKEN=\n"})
+    (tmp_path / ".env").write_bytes(text.encode())
+
+    def contents(**parts):
+        files = {
+            file.path: file.content.decode() for file in read(tmp_path, secrets=["TOKEN"], **parts).files
+        }
+        return files[".env"], files[".env.example"]
+
+    assert contents(**NEW) == (kept, "TOKEN=\n")
+    assert contents() == (text, "TOKEN=\n")
+
+
+def test_ignored_files_outside_of_a_work_tree_are_named(tmp_path):
+    names = (".env", "db.sqlite3", "media/a.pdf", "a.pyc", "requirements.txt")
+    write(tmp_path, {**dict.fromkeys(names, ""), ".gitignore": ".env\n*.sqlite3\nmedia\n*.pyc\n"})
+    [warning] = read(tmp_path).warnings
+    assert ": .env, db.sqlite3 and media/." in warning
+    assert not (tmp_path / ".git").exists()
+
+
+@pytest.mark.parametrize(
+    ("table", "is_private"),
+    [
+        ('[tool.uv.sources]\nacme_billing = {git = "ssh://git@git.example.org/billing.git"}', True),
+        ("[build-system]\n[tool.uv.sources]\nacme-billing = {workspace = true}", True),
+        ('[[tool.uv.index]]\nurl = "https://packages.example.org/simple"', True),
+        ('[[tool.poetry.source]]\nurl = "https://packages.example.org/simple"', True),
+        ('[tool.uv.sources]\nonly-for-tests = {path = "../tools"}', False),
+    ],
+)
+def test_private_packages_need_a_lock(tmp_path, table, is_private):
+    write(tmp_path, {"pyproject.toml": f'[project]\ndependencies = ["Acme-Billing>=2"]\n{table}\n'})
+    assert bool(read(tmp_path).warnings) == is_private
+    if is_private:
+        with pytest.raises(SettingsError, match="uv lock"):
+            read(tmp_path, **NEW)

@@ -7,15 +7,16 @@ import io
 import json
 import os
 import tarfile
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from bulkhead.config import places
 from bulkhead.config.application import Application
+from bulkhead.config.derived_settings import PROVIDED
 from bulkhead.errors import SettingsError
 from bulkhead.node import build_release
-from bulkhead.operations.releases.build import _modules, requirements, source
+from bulkhead.operations.releases.build import _local_files, _modules, requirements, source
 from bulkhead.operations.releases.build.requirements import Requirements
 from bulkhead.operations.releases.build.source import Source, SourceFile, source_files
 from bulkhead.operations.releases.manifest import Platform
@@ -29,19 +30,37 @@ class Inputs:
     directory: str  # of the project; empty for the source's root
     commit: str
     requirements: Requirements
+    warnings: Sequence[str] = ()
 
 
-def read(application: Application, revision: str = "") -> Inputs:
-    """Raises SettingsError if the source cannot be used. Contacts no host."""
+def read(application: Application, revision: str = "", varying: Collection[str] = ()) -> Inputs:
+    """Raises SettingsError if the source cannot be used. Contacts no host. `varying`: the names of
+    `application_environment`."""
     with source.opened(application, revision) as opened:
         required = requirements.read(opened, application.requirements)
         files = {file.path: file for file in _below(opened, opened.directory)}
         for path in (*required.directories, *required.files):
             if path not in files and not (opened.root / path).is_relative_to(opened.project):
                 files |= {file.path: file for file in _below(opened, path)}
+        warnings = _local_files.ignored_warnings(opened, list(files.values()))
+        try:
+            requirements.require_locked_sources(required)
+        except SettingsError as error:
+            if application.checks.version >= 3:
+                raise
+            warnings.append(f"WARNING: {error.message} {error.hint}")
+        if application.checks.version >= 3:
+            given = {
+                *PROVIDED,
+                *application.environment,
+                *application.secrets,
+                *application.aliases,
+                *varying,
+            }
+            files = {path: _local_files.without_variables(file, given) for path, file in files.items()}
         files |= {file.path: file for file in _added(application, opened.directory)}
         in_order = _modules.completed(list(files.values()), opened.directory)
-        return Inputs(in_order, opened.directory, opened.commit, required)
+        return Inputs(in_order, opened.directory, opened.commit, required, warnings)
 
 
 def _added(application: Application, directory: str) -> list[SourceFile]:

@@ -11,11 +11,14 @@ import os
 import re
 import tomllib
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
+
+from packaging.utils import canonicalize_name
 
 from bulkhead.errors import SettingsError
-from bulkhead.operations.releases.build import poetry, uv
+from bulkhead.operations.releases.build import indexes, poetry, uv
 from bulkhead.operations.releases.build.source import NEVER_SOURCE, Source, read_toml
 
 SEARCHED = ("uv.lock", "poetry.lock", "requirements.txt", "pyproject.toml")
@@ -30,6 +33,10 @@ PATH = re.compile(r"(?:file:(?://)?)?(?P<path>[^\s\[;]+)(?P<rest>.*)")
 ARCHIVES = (".whl", ".zip", ".tar.gz", ".tar.bz2", ".tgz")
 AT_COMMIT = re.compile(r"(\S+ ?@ ?)?git\+\S+@[0-9a-f]{40,64}(#\S*)?( *;.*)?")
 
+_LOCK_FIRST = (
+    "Run `uv lock` or `poetry lock`, and commit the file. For a member of a workspace, set "
+    "application.source to the workspace, and application.directory to the member."
+)
 BUILD_TOOLS = ("flit", "hatch", "pdm", "poetry", "setuptools", "uv")
 
 
@@ -42,6 +49,7 @@ class Requirements:
     files: tuple[str, ...] = ()  # the file and those that it includes, relative to the source's root
     directories: tuple[str, ...] = ()  # packages of the source itself, relative to its root
     python: str = ""  # the Python versions that the project supports
+    unlocked_sources: str = ""  # a message, if pip would ask the public index for private packages
 
 
 def read(source: Source, given: str | None) -> Requirements:
@@ -60,12 +68,21 @@ def read(source: Source, given: str | None) -> Requirements:
         )
     if file.name == "pyproject.toml":
         packages = _of_project(file)
+        unlocked = Requirements(name, None, unlocked_sources=_unlocked_sources(name, read_toml(file)))
         if packages is not None:
-            return Requirements(name, None, wanted=_text(packages), python=_python(file))
+            return replace(unlocked, wanted=_text(packages), python=_python(file))
         location = os.path.relpath(file.parent, source.project)
         directories = (os.path.relpath(file.parent, source.root),)
-        return Requirements(name, None, wanted=f"-e {location}\n", directories=directories)
+        return replace(unlocked, wanted=f"-e {location}\n", directories=directories)
     return _of_text(source, file)
+
+
+def require_locked_sources(requirements: Requirements) -> None:
+    if requirements.unlocked_sources:
+        raise SettingsError(
+            f"{requirements.unlocked_sources}, so a build would ask the public index for private packages.",
+            hint=_LOCK_FIRST,
+        )
 
 
 def deciding(files: Iterable[tuple[str, bytes]], requirements: Requirements) -> Iterator[bytes]:
@@ -158,9 +175,35 @@ def _of_project(file: Path) -> list[str] | None:
         raise SettingsError(f"{file.parent} has no poetry.lock.", hint="Run `poetry lock` there.")
     if "build-system" in project or "dependencies" in tables.get("dynamic", ()):
         return None
+    return _dependencies(project)
+
+
+def _dependencies(project: dict[str, Any]) -> list[str]:
+    tables = project.get("project", {})
     groups = (project.get("dependency-groups", {}), tables.get("optional-dependencies", {}))
     production = [line for table in groups for name in uv.PRODUCTION for line in table.get(name, ())]
     return [*tables.get("dependencies", ()), *(line for line in production if isinstance(line, str))]
+
+
+def _unlocked_sources(name: str, project: dict[str, Any]) -> str:
+    """pip ignores the tables in which uv, Poetry and PDM say where a package comes from."""
+    tools = project.get("tool", {})
+    table = tools.get("uv", {})
+    wanted = {canonicalize_name(re.split(r"[^\w.-]", line.strip())[0]) for line in _dependencies(project)}
+    is_dynamic = "dependencies" in project.get("project", {}).get("dynamic", ())
+    private = [key for key in table.get("sources", ()) if is_dynamic or canonicalize_name(key) in wanted]
+    if private:
+        return f"{name} has its own source for {', '.join(private)}, but no lock"
+    entries = [
+        *(entry for entry in table.get("index", ()) if not entry.get("explicit")),
+        *(entry for tool in ("poetry", "pdm") for entry in tools.get(tool, {}).get("source", ())),
+    ]
+    urls = [
+        *(entry.get("url") for entry in entries),
+        table.get("index-url"),
+        *table.get("extra-index-url", ()),
+    ]
+    return f"{name} has its own package index, but no lock" * bool(indexes.options(filter(None, urls)))
 
 
 def _of_text(source: Source, file: Path) -> Requirements:

@@ -89,7 +89,11 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
     application = inventory.checked_application()
     builder = _reachable_builder(inventory, connections, say)
     secrets = secrets_of(builder)
-    build_inputs = inputs.read(application, revision)
+    build_inputs = inputs.read(
+        application, revision, inventory.variables.get("application_environment") or ()
+    )
+    for warning in build_inputs.warnings:
+        say(warning)
     needed_format = RUNTIMES_FORMAT if application.python or application.frontends else FORMAT
     common = {"format": needed_format, "python": application.python or "", "secrets": secrets}
     platform, python = _about(connections, builder, needed_format)
