@@ -31,14 +31,14 @@ def run(_context: Context, command: str, host: str | None = None) -> int:
     return operate(command, host)
 
 
-@operation()
-def check(_context: Context, json: bool = False) -> None:
+@operation(try_="Also use each file storage, cache and broker once. Sends no mail and no task.")
+def check(_context: Context, json: bool = False, try_: bool = False) -> None:
     """Check the application's real settings on a host; deploy nothing."""
     from bulkhead.operations.commands.deploy.check import operate
 
     with session("app.check", yes=True, dry_run=False) as (started, connections):
         connections.fail_fast = True
-        operate(started, connections, as_json=json)
+        operate(started, connections, as_json=json, try_services=try_)
 
 
 @operation()

@@ -12,6 +12,9 @@ from bulkhead.node.release.settings_check import files_with
 SECRET = re.compile(
     r"(.*_)?(SECRET|PASSWORD|PASSPHRASE|TOKEN|PEPPER|(SECRET|PRIVATE|API|ACCESS|AES|MASTER|CRYPTO?)_?KEY)S?"
 )
+# With any other name, only the value shows that a key is secret.
+_KEY = re.compile(r"(?!.*(PUBLI|SITE|CLIENT|CAPTCHA|VERIFY))(.*_)?(KEY|SALT)S?")
+_KEY_VALUE = re.compile(r"(?=.*\d)(?=.*[a-z])\S{20,}|.*(change.?(me|this)|insecure|secret).*", re.IGNORECASE)
 # The application accepts these from others. A placeholder for another service grants nothing.
 TRUSTED = re.compile("WEBHOOK|ENDPOINT|AES|MASTER|CRYPT|CRON|ADMIN|SUPERUSER|PEPPER")
 NOT_A_SECRET = re.compile(r"[a-z_]\w*(\.\w+){2,}|/.*|.*\.(html|txt)|.*\s.*\s.*|none|true|false|.{0,3}", re.I)
@@ -32,7 +35,7 @@ def published_secrets(site: Site) -> Iterator[Finding]:
     suspects = [
         value
         for value in site.values
-        if SECRET.fullmatch(value.name)
+        if (SECRET.fullmatch(value.name) or (_KEY.fullmatch(value.name) and _KEY_VALUE.fullmatch(value.text)))
         and not NOT_A_SECRET.fullmatch(value.text)
         and value.keys[0] != "DATABASES"
     ]
@@ -41,7 +44,8 @@ def published_secrets(site: Site) -> Iterator[Finding]:
         variable = re.sub(r"\W", "_", value.path.upper())
         message = f"{value.path} is in the source ({files[value.text]}), so it is not secret"
         fix = value.assign(f'os.environ["{variable}"]  # and add it to application.secrets')
-        yield Finding("published_secret", value.path, message, fix, bool(TRUSTED.search(variable)))
+        is_certain = bool(SECRET.fullmatch(value.name) and TRUSTED.search(variable))
+        yield Finding("published_secret", value.path, message, fix, is_certain)
 
 
 def development(site: Site) -> Iterator[Finding]:

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bulkhead.node.app_check import _tasks, addresses, exposure, state
+from bulkhead.node.app_check import _database, _env_files, _tasks, _trials, addresses, exposure, state
 from bulkhead.node.app_check.model import Finding, Site
 from bulkhead.node.app_check.variables import Reads
 from bulkhead.node.release import settings_check
@@ -22,7 +22,7 @@ RULES = (
         state.storage,
     ),
     *(addresses.mail, exposure.development, exposure.open_permissions, exposure.django_checks),
-    _tasks.tasks,
+    *(_tasks.tasks, _database.own_url, _database.current_site),
 )
 MIN_SECRET_LENGTH = 8  # a shorter value would also match ordinary words
 
@@ -31,6 +31,7 @@ def findings(settings: Any, reads: Reads, cluster: Mapping[str, Any]) -> Iterato
     basic = [Finding(*problem, is_certain=True) for problem in settings_check.problems(settings)]
     yield from basic
     yield from reads.findings()
+    yield from _env_files.findings(settings_check.GIVEN, reads.names)
     values = {name: value for name, value in vars(settings._wrapped).items() if name.isupper()}
     site = Site(values, vars(sys.modules["django.conf.global_settings"]), settings_check.GIVEN, **cluster)
     reported = {finding.setting for finding in basic}
@@ -44,7 +45,9 @@ def findings(settings: Any, reads: Reads, cluster: Mapping[str, Any]) -> Iterato
 
 
 def main(entry: str, request: Mapping[str, Any]) -> None:
-    """`request`: `cluster`, with the last fields of Site, and `secrets`, the names of secret variables."""
+    """`request`: `cluster`, with the last fields of Site, and `secrets`, the names of secret variables.
+    `extras` may ask for the pending `migrations`, and for `trials` of the services."""
+    extras = request.get("extras") or {}
     secrets = [
         secret for name in request["secrets"] if len(secret := os.getenv(name, "")) >= MIN_SECRET_LENGTH
     ]
@@ -61,6 +64,12 @@ def main(entry: str, request: Mapping[str, Any]) -> None:
         settings = settings_check.load(entry)
         rows = findings(settings, reads, request["cluster"]) if settings is not None else ()
         problems = [{name: redacted(field) for name, field in row._asdict().items()} for row in rows]
-        return {"problems": problems, "variables": sorted(reads.names)}
+        result: dict[str, object] = {"problems": problems, "variables": sorted(reads.names)}
+        if "migrations" in extras and settings is not None:
+            result["migrations"] = _database.pending_migrations()
+        if "trials" in extras:
+            trials = _trials.results(extras["trials"]) if settings is not None else []
+            result["trials"] = [row | {"error": str(redacted(row["error"]))[:300]} for row in trials]
+        return result
 
     settings_check.print_and_exit(report)

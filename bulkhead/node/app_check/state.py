@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
 
 from bulkhead.node.app_check.model import Finding, Site, Value, in_overlay
+from bulkhead.node.release.settings_check import files_with
 
 SHARED_FILES = re.compile(r"UPLOAD|ATTACH|MEDIA|EXPORT|DOCUMENT|AVATAR|INDEX|HAYSTACK|STORAGE|BACKUP", re.I)
 HOST_FILES = re.compile(r"(^|[._])(TE?MP|CACHES?|LOGS?|LOGGING|DATA|SCRATCH|LOCK|SESSION)[._]", re.IGNORECASE)
@@ -44,7 +46,7 @@ def sessions(site: Site) -> Iterator[Finding]:
 
 
 def caches(site: Site) -> Iterator[Finding]:
-    if site.get("CACHES") is not site.defaults["CACHES"] or "CACHE_URL" in site.environment:
+    if site.get("CACHES") is not site.defaults["CACHES"] or files_with({"django.core.cache", "cache_page"}):
         for alias in site.get("CACHES"):
             if scope := _scope(site, alias):
                 message = f"each {scope} has its own CACHES.{alias}, so invalidation misses the others"
@@ -98,9 +100,25 @@ def _is_written(value: Value) -> bool:
 
 
 def storage(site: Site) -> Iterator[Finding]:
+    options = site.environment.get("UPLOADS_S3_OPTIONS")
+    for alias, entry in (site.get("STORAGES") or {}).items() if options else ():
+        is_on_disk = str(entry.get("BACKEND")).endswith("FileSystemStorage")
+        if (
+            alias not in ("default", "staticfiles")
+            and is_on_disk
+            and "location" not in entry.get("OPTIONS", {})
+        ):
+            message = f"STORAGES.{alias} saves to MEDIA_ROOT, which the hosts do not share"
+            fix = in_overlay(f'STORAGES["{alias}"] = STORAGES["default"]')
+            yield Finding("local_files", f"STORAGES.{alias}", message, fix)
     if not str(site.get("STORAGES.default.BACKEND")).startswith("storages."):
         return
-    if "UPLOADS_URL" in site.environment:
+    endpoint = site.get("STORAGES.default.OPTIONS.endpoint_url") or site.get("AWS_S3_ENDPOINT_URL")
+    if "UPLOADS_URL" in site.environment and endpoint != json.loads(options or "{}").get("endpoint_url"):
+        message = "STORAGES.default is the project's own remote storage, which Bulkhead does not back up"
+        fix = "Waive own_storage to keep it, or move its files to the object store (docs/move.md)."
+        yield Finding("own_storage", "STORAGES.default", message, fix)
+    elif "UPLOADS_URL" in site.environment:
         message = "STORAGES.default gives browsers the object store's internal address"
         fix = "Use bulkhead_storage.Storage (docs/uploads.md)."
         yield Finding("uploads", "STORAGES.default", message, fix, is_certain=True)

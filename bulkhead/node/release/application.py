@@ -78,7 +78,9 @@ def check(node: ApplicationHost, release: str, entry: str, request: Mapping[str,
     """
     own = request["settings"] if request else None
     if request and own:
-        program = check_program({"cluster": request["cluster"], "secrets": list(own["secrets"])})
+        program = check_program(
+            {"cluster": request["cluster"], "secrets": list(own["secrets"]), "extras": request.get("extras")}
+        )
     else:
         program = Path(__file__).with_name("settings_check.py").read_text()
     try:

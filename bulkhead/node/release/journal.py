@@ -4,10 +4,19 @@ from __future__ import annotations
 
 import itertools
 import re
+import time
 from collections.abc import Sequence
 
 from bulkhead.node.cause import MARK, find_cause, own_place
 from bulkhead.node.processes import capture
+
+_SAMPLE_SECONDS, _REPEATED_SECONDS = 3, 9
+# The exceptions of a service that is down, which may return by itself.
+_OUTAGE = re.compile(
+    r"^[\w.]*(Connect|Operational|Interface|Time[dO]?[oO]ut|timeout|Unavailable|BusyLoading|ReadOnly|gaierror"
+    r"|URLError|SSL|Broken|ServerError|HTTPError|HTTPStatus|ClientError|AMQP)\w*(:|$)|^OSError: ",
+    re.MULTILINE,
+)
 
 
 def last_output(unit: str) -> str:
@@ -49,3 +58,25 @@ def without_repeats(lines: Sequence[str]) -> list[str]:
         if others:
             kept.append(f"(and {len(others)} more like it)")
     return kept
+
+
+class RepeatedException:
+    """Recognizes a page that keeps raising one exception, so that waiting for it is pointless."""
+
+    def __init__(self, unit: str) -> None:
+        self._unit = unit
+        self._checked_at = self._first_at = time.time()
+        self._exception = ""
+
+    def is_certain(self) -> bool:
+        """Call it after each response with status 500."""
+        now = time.time()
+        if now - self._checked_at < _SAMPLE_SECONDS:
+            return False
+        command = ["journalctl", "--unit", self._unit, f"--since=@{self._checked_at:.3f}", "--output=cat"]
+        log, self._checked_at = capture(command).stdout, now
+        cause = None if _OUTAGE.search(log) else find_cause(log)
+        exception = re.sub(r"[\da-f-]*\d[\da-f-]*", "", cause.what) if cause else ""  # without ids and times
+        if exception != self._exception:
+            self._exception, self._first_at = exception, now
+        return bool(exception) and now - self._first_at >= _REPEATED_SECONDS

@@ -14,6 +14,7 @@ from bulkhead.node.errors import Refusal
 from bulkhead.node.release import journal, systemd
 
 ACCEPT_SECONDS = 30
+_DEFAULT_DEADLINE_SECONDS = 120  # of the role gunicorn. Whoever changes it expects a slow start
 
 
 class Service:
@@ -142,6 +143,11 @@ KINDS = tuple(type_.kind for type_ in TYPES)
 def wait_ready(services: Iterable[Service], release: str) -> None:
     started = time.monotonic()
     waiting = list(services)
+    exceptions = {
+        service: journal.RepeatedException(service.unit(release))
+        for service in waiting
+        if isinstance(service, Pool) and service.start_deadline_seconds == _DEFAULT_DEADLINE_SECONDS
+    }
     while waiting:
         units = [service.unit(release) for service in waiting]
         properties = systemd.shown(units, "ActiveState", "SubState", "StatusText", "NRestarts")
@@ -156,14 +162,17 @@ def wait_ready(services: Iterable[Service], release: str) -> None:
             elapsed = time.monotonic() - started
             deadline = service.start_deadline_seconds
             restarts = int(properties[unit]["NRestarts"])
-            # It exited twice, so there is no need to wait for the deadline.
-            if elapsed > deadline or restarts >= 2:
-                reason = (
-                    f"not ready within {deadline} s" if elapsed > deadline else f"it exited {restarts} times"
-                )
-                raise Refusal(
-                    f"{unit}: release {release} is refused: {reason}; {detail}\n{journal.last_output(unit)}"
-                )
+            if restarts >= 2:
+                reason = f"it exited {restarts} times"
+            elif elapsed > deadline:
+                reason = f"not ready within {deadline} s"
+            elif service in exceptions and " returned 500" in detail and exceptions[service].is_certain():
+                reason = "it keeps raising the same exception"
+            else:
+                continue
+            raise Refusal(
+                f"{unit}: release {release} is refused: {reason}; {detail}\n{journal.last_output(unit)}"
+            )
         if waiting:
             time.sleep(systemd.POLL_SECONDS)  # polling interval
 

@@ -36,6 +36,7 @@ LOCAL = re.compile(
     r"|^(rediss?|amqps?|pyamqp)://(?=$|/)",
     re.IGNORECASE,
 )
+IMPORT_PATH = re.compile(r"[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)+\.[A-Za-z_]\w*")  # of a function for the key
 LARGEST_FILE_BYTES = 1_000_000
 SHORTEST_PART = 12  # a shorter key may be part of other text by chance
 DEEPEST = 8
@@ -105,7 +106,11 @@ def keys(values: Mapping[str, Any]) -> Iterator[Problem]:
         for path, text in texts(value, name):
             if any(key == text or (len(key) >= SHORTEST_PART and key in text) for key in replaced):
                 yield "secret_key", path, f"{path} has a copy of the project's own SECRET_KEY"
-            elif text and is_own_key(path, values) and (path == "SECRET_KEY" or text != final):
+            elif (
+                text
+                and is_own_key(path, values)
+                and (path == "SECRET_KEY" or (text != final and not IMPORT_PATH.fullmatch(text)))
+            ):
                 suspects[path, text] = None
     files = files_with({text for _, text in suspects})
     for path, text in suspects:

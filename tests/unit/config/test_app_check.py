@@ -32,10 +32,10 @@ if LOCAL:
 """
 
 
-def report(project):
+def report(project, **extras):
     project.environment["SECRET_KEY"] = KEY
     request = {"cluster": {"names": HOSTS, "host_count": 3, "has_workers": True}, "secrets": ["SECRET_KEY"]}
-    result = project.run("-", project.entry, stdin=check_program(request))
+    result = project.run("-", project.entry, stdin=check_program(request | {"extras": extras}))
     assert KEY not in str(result)
     assert "hunter2" not in str(result)
     return result
@@ -159,3 +159,70 @@ def test_new_checks_block_only_new_descriptions():
     assert lines.count("  sessions: local") == 2
     with pytest.raises(RefusedError):
         judge(Checks(strict=True, version=2), "app1", [problem], lines.append)
+
+
+def test_values_from_an_env_file_are_named(python, tmp_path):
+    settings = 'import environ\nenviron.Env.read_env(BASE_DIR / ".env", overwrite=True)'
+    files = {".env": "NODE_NAME=hunter2\nexport PAYMENTS_MODE='sandbox'\n", ".env.test": "UNLOADED=1\n"}
+    problems = report(Project(python, tmp_path, POSTGRES + HOST + settings, **files))["problems"]
+    assert [(row["setting"], "overrides" in row["message"]) for row in problems] == [
+        ("NODE_NAME", True),
+        ("PAYMENTS_MODE", False),
+    ]
+
+
+def test_ignored_database_url_unshared_storages_and_published_keys_are_named(python, tmp_path):
+    settings = """
+STORAGES = {
+    "default": {"BACKEND": "storages.backends.s3.S3Storage"},
+    "private": {"BACKEND": "django.core.files.storage.FileSystemStorage"},
+}
+TOKENS = {"GET_USER_SECRET_KEY": "shop.auth.key_of_user"}
+INVITE_KEY, CACHE_KEY = os.getenv("INVITE_KEY", "change-me"), "shop"
+"""
+    project = Project(python, tmp_path, POSTGRES + HOST + settings)
+    project.environment["DATABASE_URL"] = "postgres://ann:hunter2@db.example.org/old"
+    project.environment |= {"UPLOADS_S3_OPTIONS": '{"endpoint_url": "https://a"}', "UPLOADS_URL": "/uploads/"}
+    assert findings(project) == {
+        ("database_url", "DATABASE_URL", False),
+        ("own_storage", "STORAGES.default", False),
+        ("local_files", "STORAGES.private", False),
+        ("published_secret", "INVITE_KEY", False),
+    }
+
+
+MODELS = """
+from django.core.files.storage import FileSystemStorage
+from django.db import models
+
+class Undeletable(FileSystemStorage):
+    def delete(self, name):
+        raise PermissionError("https://ann:hunter2@bucket refuses")
+
+class Paper(models.Model):
+    scan, draft = models.FileField(), models.FileField()
+    signed = models.FileField(storage=Undeletable("signed"))
+"""
+
+
+def test_trials_leave_nothing_or_name_it_and_django_lists_the_migrations(python, tmp_path):
+    settings = """
+INSTALLED_APPS += ["shop", "django.contrib.sites"]
+SITE_ID, MEDIA_ROOT = 1, "media"
+CACHES = {
+    "default": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"},
+    "broken": {"BACKEND": "django.core.cache.backends.filebased.FileBasedCache", "LOCATION": "/dev/null/a"},
+}
+"""
+    project = Project(python, tmp_path, settings, **{"shop/models.py": MODELS})
+    result = report(project, trials=None, migrations=True)
+    [left] = (project.root / "signed").iterdir()
+    assert [(row["service"], row["error"].partition(":")[0], row["left"]) for row in result["trials"]] == [
+        ("storage of shop.Paper.scan and 1 more", "", ""),
+        ("storage of shop.Paper.signed", "PermissionError", left.name),
+        ("cache default", "", ""),
+        ("cache broken", "NotADirectoryError", ""),
+    ]
+    assert not list((project.root / "media").iterdir())
+    assert result["migrations"][0] == "sites.0001_initial"
+    assert "SITE_ID" in [row["setting"] for row in result["problems"]]

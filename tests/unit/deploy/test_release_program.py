@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import signal
 import subprocess
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import MagicMock
 
@@ -509,3 +511,22 @@ def test_command_reaches_the_application_with_its_options(monkeypatch, action, o
     monkeypatch.setattr(commands, action, lambda *arguments: commands_run.append(arguments[-1]) or 0)
     assert commands.run_action(commands.parsed([action, *operands, "python", "-V"]), action) == 0
     assert commands_run == [["python", "-V"]]
+
+
+@pytest.mark.parametrize(
+    ("exceptions", "seconds"),
+    [
+        (["KeyError: 'user 17'", "KeyError: 'user 4'"], 12),
+        (["KeyError: 'a'", "ValueError: b"], None),
+        (["django.db.utils.OperationalError: no primary"], None),
+        (["redis.exceptions.ConnectionError: refused"], None),
+        ([], None),
+    ],
+)
+def test_only_a_repeated_exception_of_the_application_is_final(monkeypatch, exceptions, seconds):
+    traceback = 'Traceback (most recent call last):\n  File "a.py", line 1\n'
+    logs, now = itertools.cycle([traceback + line for line in exceptions] or [""]), [0]
+    monkeypatch.setattr(journal, "time", SimpleNamespace(time=lambda: now[0]))
+    monkeypatch.setattr(journal, "capture", lambda _command: SimpleNamespace(stdout=next(logs)))
+    repeated = journal.RepeatedException("shop-web@a.service")
+    assert next((now[0] for now[0] in range(120) if repeated.is_certain()), None) == seconds

@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.errors import Error
+from bulkhead.config.problem import listed
+from bulkhead.errors import Error, RefusedError
 from bulkhead.operations.commands.deploy import environment
 from bulkhead.operations.releases.build.run import find_or_build
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.application import checks, facts
 from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.terminal.text import plural
 
 
-def operate(operation: Operation, connections: Connections, *, as_json: bool = False) -> None:
+def operate(
+    operation: Operation, connections: Connections, *, as_json: bool = False, try_services: bool = False
+) -> None:
     """Builds the release and unpacks it on one server. Raises RefusedError where a deploy would."""
     inventory, application = operation.inventory, operation.inventory.checked_application()
     say = (lambda _line: None) if as_json else operation.say
@@ -31,8 +37,31 @@ def operate(operation: Operation, connections: Connections, *, as_json: bool = F
             error := cluster.send([host.name], say)[host.name], Error
         ):
             raise error
-        report = cluster.load_settings(host.name, release.id)
+        report = cluster.load_settings(host.name, release.id, migrations=True, trials=try_services)
     if as_json:
         print(json.dumps({"release": release.id, "host": host.name, **report}, indent=2))
     checks.judge(application.checks, host.name, report["problems"], say, is_brief=False)
+    if pending := report.get("migrations"):
+        say(f"  A deploy applies {plural(len(pending), 'migration')}: {listed(pending)}")
+    if try_services:
+        _judge_trials(host.name, report, say)
     say(f"The settings do not block a deploy of {release.id}. Nothing was deployed.")
+
+
+def _judge_trials(host: str, report: Mapping[str, Any], say: Callable[[str], None]) -> None:
+    if "trials" not in report:
+        if any(problem["check"] == "load" for problem in report["problems"]):
+            raise RefusedError("No service was tried: the settings do not load.", hint="Fix the cause above.")
+        raise RefusedError(f"{host} has an older Bulkhead, without --try.", hint="Run: bulkhead converge")
+    failures = []
+    for trial in report["trials"]:
+        if trial["error"]:
+            left = f"\n    Delete this file there, if it exists: {trial['left']}" * bool(trial["left"])
+            failures.append(f"\n  {trial['service']}: {trial['error']}{left}")
+        else:
+            say(f"  works: {trial['service']}")
+    if failures:
+        raise RefusedError(
+            f"The application on {host} cannot use these services:{''.join(failures)}",
+            hint="Correct their settings. If they are the cluster's, run: bulkhead status",
+        )

@@ -1,9 +1,9 @@
-"""Finds the database migrations that a release adds, by file name."""
+"""Finds the migrations that a deploy applies: from Django if a host has the release, or else by file name."""
 
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.application import Application
@@ -21,6 +21,8 @@ LIST = (
 )
 
 NEW = "    new: "
+_NONE = "    no new migrations"
+_MOST_LISTED = 20
 
 
 def parse(output: str) -> dict[str, set[str]]:
@@ -46,7 +48,25 @@ def new_lines(
         lines.append(f"{NEW}{path}")
         if risks and posixpath.dirname(path) in known_apps:  # the tables of a new app are not in use
             lines += [f"      {risk}" for risk in risks.get(path, ())]
-    return lines or ["    no new migrations"]
+    return lines or [_NONE]
+
+
+def _pending_lines(
+    pending: Sequence[str], old: Collection[str], risks: Mapping[str, Sequence[str]] | None
+) -> list[str]:
+    """`pending`: as `app.0002_name`. Only the source's own migrations have known risks."""
+    if not old and len(pending) > _MOST_LISTED:
+        return [f"{NEW}{len(pending)} migrations"]
+    lines, known_apps = [], set(map(posixpath.dirname, old))
+    for migration in pending:
+        lines.append(f"{NEW}{migration}")
+        # An app's label need not be the name of its directory.
+        label, _, name = migration.partition(".")
+        paths = [path for path in risks or () if path.endswith(f"/{name}.py")]
+        for path in [path for path in paths if label in path.split("/")] or paths:
+            if risks and posixpath.dirname(path) in known_apps and path not in old:
+                lines += [f"      {risk}" for risk in risks[path]]
+    return lines or [_NONE]
 
 
 def added(
@@ -56,8 +76,9 @@ def added(
     plan: DeployPlan,
     *,
     from_work_tree: bool,
+    ask_django: Callable[[str, str], list[str] | None] | None = None,
 ) -> list[str]:
-    """Returns lines for the plan; none if no migration runs."""
+    """Returns lines for the plan; none if no migration runs. `ask_django` takes a host and a release."""
     if not plan.migrate:
         return []
     candidates = (plan.nodes[plan.migrate_on], *plan.nodes.values())
@@ -79,5 +100,17 @@ def added(
     lines = new_lines(new, files.get(str(node.current), ()), manifest.migration_risks if manifest else None)
     if node.current is None and len(lines) > 1:  # the first release
         lines = [f"{NEW}all {len(lines)} migrations"]
+    servers = [other.host for other in candidates if other.has_pools and plan.target.id in other.sha256]
+    pending = ask_django(servers[0], plan.target.id) if ask_django and servers else None
+    if pending is not None:
+        lines = _pending_lines(
+            pending, files.get(str(node.current), ()), manifest.migration_risks if manifest else None
+        )
+    elif node.current and new is not None:
+        lines = [line for line in lines if line != _NONE] or [f"{_NONE} in the source"]
+        lines.append(
+            "    those of libraries are not known"
+            + ". To ask Django, run: bulkhead app.check" * (not servers)
+        )
     has_new = any(line.startswith(NEW) for line in lines)
     return lines + (restore_warning.warnings(inventory, connections) if has_new else [])

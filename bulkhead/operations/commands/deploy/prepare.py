@@ -121,6 +121,7 @@ class Preparation:
                 self.application,
                 self.plan,
                 from_work_tree=self.from_work_tree,
+                ask_django=self.cluster.pending_migrations,
             ),
         )
         if self.plan.nothing_to_do:

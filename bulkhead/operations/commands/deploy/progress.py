@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 import threading
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, Protocol
@@ -104,7 +105,7 @@ class Progress:
                 self.not_serving.add(failure.host)
             if not switched:
                 self.switched.pop(failure.host, None)
-        self._view.say(f"FAILED {failure.host}: {failure.reason}")
+        self._view.say(f"FAILED {failure.host}")  # the final message has the cause
         self.write(
             "failure", host=failure.host, said=failure.reason[-OUTPUT_CHARACTERS:], serves=failure.serves
         )
@@ -130,8 +131,12 @@ class Progress:
     # --- parts of the final message ------------------------------------------------------------------------
 
     def failures(self) -> str:
-        hosts = (f"{host}: {reason}" for host, reason in self.failed.items())
-        return "".join(f"\n  {line}" for line in (*hosts, *self.broken_pages))
+        """Each cause once, with the hosts that it affects."""
+        by_cause: dict[str, list[str]] = {}
+        for host, reason in self.failed.items():
+            by_cause.setdefault(re.sub(r"\n *Full output: .*", "", reason.replace(host, "")), []).append(host)
+        causes = (f"{', '.join(hosts)}: {self.failed[hosts[0]]}" for hosts in by_cause.values())
+        return "".join(f"\n  {line}" for line in (*causes, *self.broken_pages))
 
     def lost_requests(self) -> tuple[int, int]:
         """Returns the failed and the total number of requests that reached the new release, including on
@@ -166,10 +171,14 @@ class Progress:
             f"NOT SERVING {host}: {self.next_command if self.going_back else f'bulkhead undrain {host}'}"
             for host in sorted(drained)
         ]
+        idle = sorted(self.not_serving.difference(drained, self._catching_up))
         lines += [
             f"NOT SERVING {host}: find the cause with `bulkhead status`, then run: {self.next_command}"
-            for host in sorted(self.not_serving.difference(drained, self._catching_up))
+            for host in idle
+            if self.plan.before.get(host)
         ]
+        if empty := [host for host in idle if not self.plan.before.get(host)]:
+            lines.append(f"NOT SERVING {', '.join(empty)}: no earlier release")
         outlook = "When it reaches the others, it catches up before it serves again."
         if not self.going_back and any(node.changed_settings for node in self.plan.nodes.values()):
             outlook = "It lacks the new settings. When it is back, run: bulkhead converge"

@@ -39,6 +39,10 @@ class Rollback:
         details = progress.failures() + progress.cost() + progress.migrations_that_stay()
         message = f"Release {target} failed:{details}"
         if stranded := sorted({*remaining, *progress.not_serving, *progress.switcher.left_drained}):
+            if not any(map(self._plan.before.get, stranded)):
+                raise FailedError(
+                    f"{message}{progress.out_of_service()}", hint="Fix the cause, then run: bulkhead deploy"
+                )
             raise FailedError(
                 f"{message}\n  Not rolled back: {listed(stranded)}.{progress.out_of_service()}",
                 hint="Check them with `bulkhead status`, then run: bulkhead rollback",

@@ -248,17 +248,19 @@ class Run:
                 raise
             except FailedError as error:
                 progress.sweep()
-                raise FailedError(f"{error.message}{self.ends()}", hint=error.hint) from None
+                failures = "" if progress.failures() in error.message else progress.failures()
+                raise FailedError(f"{error.message}{failures}{self.ends()}", hint=error.hint) from None
         except StoppedError:
             self._bake.steering.stop()
             progress.sweep()
             raise CancelledError(
                 f"Stopped (Ctrl-C) at step {progress.step} of {self._plan.steps}. Switched: "
-                f"{listed(progress.switched)}. The cluster stays up.{self.ends()}",
+                f"{listed(progress.switched)}. The cluster stays up.{progress.failures()}{self.ends()}",
                 hint=CONTINUE_OR_BACK,
             ) from None
         except FATAL as error:
-            error.message += f"\n  Stopped at step {progress.step} of {self._plan.steps}.{self.ends()}"
+            error.message += f"\n  Stopped at step {progress.step} of {self._plan.steps}."
+            error.message += progress.failures() + self.ends()
             error.args = (error.message,)
             raise
         if progress.failed:

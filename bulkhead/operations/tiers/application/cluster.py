@@ -135,8 +135,19 @@ class RealDeployCluster(RealPools):
         if host in self._settings:
             checks.judge(self._application.checks, host, self.load_settings(host, release)["problems"], say)
 
-    def load_settings(self, host: str, release: str) -> dict[str, list[Any]]:
-        """The `problems` and `variables` of the settings, through each entry point that a pool uses."""
+    def pending_migrations(self, host: str, release: str) -> list[str] | None:
+        """As Django reports them, for a release that the host has. None if it cannot."""
+        return (
+            self.load_settings(host, release, migrations=True).get("migrations")
+            if host in self._settings
+            else None
+        )
+
+    def load_settings(
+        self, host: str, release: str, *, migrations: bool = False, trials: bool = False
+    ) -> dict[str, list[Any]]:
+        """The `problems` and `variables` of the settings, through each entry point that a pool uses. Also
+        the `migrations` and `trials` that are asked for, unless the host's programs are too old."""
         application, inventory = self._application, self._inventory
         servers, workers = application_hosts(inventory, application)
         cluster = {
@@ -144,9 +155,12 @@ class RealDeployCluster(RealPools):
             "host_count": len({host.name for host in (*servers, *workers)}),
             "has_workers": bool(application.queues or application.processes),
         }
-        request = json.dumps({"settings": self._settings[host], "cluster": cluster})
+        extras: dict[str, object] = {"migrations": True} if migrations else {}
+        extras |= {"trials": application.celery} if trials else {}
+        results: dict[str, list[Any]] = {}
         problems, variables = [], set()
         for interface in sorted({pool.interface for pool in application.http_pools.values()}):
+            request = json.dumps({"settings": self._settings[host], "cluster": cluster, "extras": extras})
             command = f"check {release} {getattr(application, interface)}"
             try:
                 report = json.loads(
@@ -160,7 +174,9 @@ class RealDeployCluster(RealPools):
                 report = {"problems": [*report, OUTDATED]}
             problems += report["problems"]
             variables.update(report.get("variables", ()))
-        return {"problems": problems, "variables": sorted(variables)}
+            results |= {name: report[name] for name in extras if report.get(name) is not None}
+            extras = {}  # once is enough
+        return {"problems": problems, "variables": sorted(variables), **results}
 
     def migrate(self, host: str, release: str) -> str:
         return self._call(host, f"migrate {release}", self._migrate_seconds[host])

@@ -1,0 +1,59 @@
+"""Which database the application uses, and what only that database knows."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+from collections.abc import Iterator
+from typing import Any
+from urllib.parse import urlsplit
+
+from bulkhead.node.app_check.model import Finding, Site
+
+_CONNECT_SECONDS = 5
+
+
+def own_url(site: Site) -> Iterator[Finding]:
+    """Overlays of 0.4.0 and earlier take the cluster's parts, whatever DATABASE_URL says."""
+    cluster = site.environment.get("DATABASE_HOST")
+    named = urlsplit(site.environment.get("DATABASE_URL", "")).hostname or cluster
+    if cluster and named != cluster.strip("[]") and site.get("DATABASES.default.HOST") == cluster:
+        message = "DATABASE_URL names another server, but DATABASES.default is the cluster's database"
+        fix = "Remove your DATABASE_URL. To switch to that server, see docs/settings.md, Your own database."
+        yield Finding("database_url", "DATABASE_URL", message, fix)
+
+
+def current_site(site: Site) -> Iterator[Finding]:
+    if not site.has_app("django.contrib.sites") or (number := site.get("SITE_ID")) is None:
+        return
+    model = importlib.import_module("django.contrib.sites.models").Site
+    domain = "example.com"  # what `migrate` creates
+    if model._meta.db_table in _connection().introspection.table_names():
+        domain = model.objects.filter(pk=number).values_list("domain", flat=True).first() or domain
+    if domain == "example.com":
+        name = next(iter(site.names), "YOUR_DOMAIN")
+        update = f"Site.objects.filter(pk={number}).update(domain='{name}', name='{name}')"
+        yield Finding(
+            "site_address",
+            "SITE_ID",
+            "the domain of django.contrib.sites is example.com, so links in mail and sitemaps are broken",
+            "After the deploy, run: bulkhead app.run python manage.py shell -c "
+            f'"from django.contrib.sites.models import Site; {update}"',
+        )
+
+
+def pending_migrations() -> list[str] | None:
+    """Those of the project and its libraries, in order. None if Django cannot say."""
+    with contextlib.suppress(Exception):
+        executor = importlib.import_module("django.db.migrations.executor").MigrationExecutor(_connection())
+        return [
+            str(migration) for migration, _ in executor.migration_plan(executor.loader.graph.leaf_nodes())
+        ]
+    return None
+
+
+def _connection() -> Any:
+    connection = importlib.import_module("django.db").connection
+    if connection.vendor == "postgresql":
+        connection.settings_dict["OPTIONS"].setdefault("connect_timeout", _CONNECT_SECONDS)
+    return connection
