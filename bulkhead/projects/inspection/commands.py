@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import yaml
 
@@ -62,41 +62,45 @@ def of_project(layout: Layout) -> list[Command]:
     return [command for name, file, text in _lines(layout) for command in _parsed(name, file, text)]
 
 
-def _lines(layout: Layout) -> Iterator[tuple[str, str, str]]:
-    def texts(*patterns: str) -> Iterator[str]:
-        paths = [path for pattern in patterns for path in layout.tree.below(HERE, pattern)]
-        return (
-            layout.tree.text(path) for path in dict.fromkeys(paths) if not (ASIDE | _LOCAL) & {*path.parts}
-        )
+def compose_variables(layout: Layout) -> set[str]:
+    """The names in the `environment` of Compose's services."""
+    sections = [service.get("environment") for _, service in _compose_services(layout)]
+    entries = (entry for section in sections if isinstance(section, list | dict) for entry in section)
+    return {str(entry).partition("=")[0] for entry in entries}
 
+
+def _texts(layout: Layout, *patterns: str) -> Iterator[str]:
+    paths = [path for pattern in patterns for path in layout.tree.below(HERE, pattern)]
+    return (layout.tree.text(path) for path in dict.fromkeys(paths) if not (ASIDE | _LOCAL) & {*path.parts})
+
+
+def _lines(layout: Layout) -> Iterator[tuple[str, str, str]]:
     for place in dict.fromkeys((layout.home, layout.base, HERE)):
         text = layout.tree.text(place / "Procfile")
         for name, line in re.findall(r"^([\w-]+):[ \t]*(.+)$", text, re.MULTILINE):
             yield name, "Procfile", line
-    for text in texts("*.ini", "*.conf", "*.service", "*.conf.*"):
+    for text in _texts(layout, "*.ini", "*.conf", "*.service", "*.conf.*"):
         joined = re.sub(r"\\\n|\n[ \t]+(?=-)", " ", text)
         yield from (("", "service", line) for line in _SERVICE.findall(joined))
-    for text in texts("*.yml", "*.yaml"):
-        yield from _compose(text) if re.search(r"^services:", text, re.MULTILINE) else ()
+    for name, service in _compose_services(layout):
+        parts = [service.get(key) or "" for key in ("entrypoint", "command")]
+        line = " ".join(shlex.join(map(str, part)) if isinstance(part, list) else str(part) for part in parts)
+        yield name, "compose", line.strip()
     # Those files often only name a script.
-    for text in texts("*.sh", "start*", "*entrypoint*"):
+    for text in _texts(layout, "*.sh", "start*", "*entrypoint*"):
         for line in text.replace("\\\n", " ").splitlines():
             if _IN_SCRIPT.search(line) and not re.match(r"\s*(#|echo)", line):
                 yield "", "script", line.rstrip("& \t")
 
 
-def _compose(text: str) -> Iterator[tuple[str, str, str]]:
-    try:
-        services = yaml.safe_load(re.sub(r"!(override|reset)\b", "", text))["services"].items()
-    except (yaml.YAMLError, AttributeError, TypeError, KeyError, ValueError):
-        return
-    for name, service in services:
-        if isinstance(service, dict):
-            parts = [service.get(key) or "" for key in ("entrypoint", "command")]
-            line = " ".join(
-                shlex.join(map(str, part)) if isinstance(part, list) else str(part) for part in parts
-            )
-            yield str(name), "compose", line.strip()
+def _compose_services(layout: Layout) -> Iterator[tuple[str, dict[str, Any]]]:
+    for text in _texts(layout, "*.yml", "*.yaml"):
+        if re.search(r"^services:", text, re.MULTILINE):
+            try:
+                services = yaml.safe_load(re.sub(r"!(override|reset)\b", "", text))["services"].items()
+            except (yaml.YAMLError, AttributeError, TypeError, KeyError, ValueError):
+                continue
+            yield from ((str(name), service) for name, service in services if isinstance(service, dict))
 
 
 def _parsed(name: str, file: str, text: str) -> Iterator[Command]:

@@ -22,11 +22,15 @@ _database = globals().setdefault("DATABASES", {{}}).get("default") or {{}}
 if "postg" not in _database.get("ENGINE", ""):
     _database = {{**_database, "ENGINE": "{engine}", "OPTIONS": {{}}}}
 _options = _database.get("OPTIONS") or {{}}
-_tls = {{name: os.environ[f"DATABASE_{{name.upper()}}"] for name in ("sslmode", "sslrootcert")}}
+_url = urlsplit(os.environ["DATABASE_URL"])  # the cluster's, unless the description sets it
 DATABASES["default"] = {{
     **_database,
-    **{{name: os.environ[f"DATABASE_{{name}}"] for name in ("HOST", "PORT", "NAME", "USER", "PASSWORD")}},
-    "OPTIONS": _options | _tls,
+    "HOST": _url.hostname,
+    "PORT": str(_url.port or ""),
+    "NAME": unquote(_url.path[1:]),
+    "USER": unquote(_url.username or ""),
+    "PASSWORD": unquote(_url.password or ""),
+    "OPTIONS": _options | dict(parse_qsl(_url.query)),
     "CONN_MAX_AGE": {age},
     "CONN_HEALTH_CHECKS": True,
 }}

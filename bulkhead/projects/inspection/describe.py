@@ -7,9 +7,11 @@ import re
 from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
+from bulkhead.config.derived_settings import PROVIDED
 from bulkhead.config.extensions import is_known
 from bulkhead.preflight.names import is_reserved
 from bulkhead.projects.inspection import (
+    _limits,
     chores,
     database,
     files,
@@ -19,6 +21,7 @@ from bulkhead.projects.inspection import (
     services,
     variables,
 )
+from bulkhead.projects.inspection.commands import compose_variables
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.files import UPLOADS, VOLUMES, VOLUMES_TEXT
 from bulkhead.projects.inspection.layout import (
@@ -58,6 +61,8 @@ _MANIFESTS = (
     *("fly.toml", "fly.*.toml", "app.json", "heroku.yml", "render.yaml", "railway.json", "railway.toml"),
     *("config/deploy.yml", ".do/app.yaml", ".platform.app.yaml", "Dockerrun.aws.json"),
 )
+# The cluster decides these.
+_REPLACED = ("DATABASES", "DEBUG", "SECRET_KEY", "ALLOWED_HOSTS")
 # Names that do not identify an application.
 _GENERIC = {"app", "application", "backend", "code", "config", "project", "server", "src", "web"}
 
@@ -80,7 +85,7 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
     _explain_module(settings, module, description)
     packages.decide(layout, description)
     _entries(layout, settings, description)
-    description.application["checks"] = Line({"strict": True, "version": 2})
+    description.application["checks"] = Line({"strict": True, "version": 3})
     description.settings["DJANGO_SETTINGS_MODULE"] = Line(overlay.MODULE)
     if settings.configuration:
         description.settings["DJANGO_CONFIGURATION"] = Line(settings.configuration)
@@ -90,13 +95,14 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
         *(variables.debug, variables.secret_key, variables.hosts, database.decide),
         *(files.static, files.uploads, files.writable, services.decide, variables.services),
         *(variables.keys, variables.site, variables.required, variables.refusals, frontends.decide, _build),
-        *(chores.decide, variables.traced),
+        *(chores.decide, variables.traced, _unset_variables),
     ):
         decide(settings, description)
     if extensions := _extensions(layout, settings):
         description.application["extensions"] = Line(extensions)
     description.application["collation"] = Line("und", "sorts adam, Émile, Zoe; hard to change later")
-    description.application["pools"] = Line({"web": {"max_body_megabytes": 100}}, "the largest upload")
+    web = {"max_body_megabytes": 100, **_limits.of_requests(layout)}
+    description.application["pools"] = Line({"web": web}, "max_body_megabytes: the largest upload")
     _unread(settings, module, description)
     overlay.decide(layout, module or "settings", description)
     return description
@@ -120,6 +126,18 @@ def _explain_module(settings: Settings, module: str, description: Description) -
             description.remark(
                 f"There is another project. To describe that one, add: --directory {script.parent}"
             )
+
+
+def _unset_variables(settings: Settings, description: Description) -> None:
+    """Names the variables that Compose sets and the settings read, whose defaults would apply instead."""
+    read = {variable.name for name in settings.names for variable in settings.variables(name)}
+    replaced = {variable.name for name in _REPLACED for variable in settings.variables(name)}
+    unset = (read & compose_variables(settings.layout)) - replaced - PROVIDED - description.names()
+    if unset:
+        description.remark(
+            f"Compose sets {', '.join(sorted(unset))}. Import those that production needs with "
+            "`bulkhead settings.import`, or the settings' defaults apply."
+        )
 
 
 def _unread(settings: Settings, module: str, description: Description) -> None:
@@ -185,8 +203,11 @@ def _build(settings: Settings, description: Description) -> None:
     for line in re.findall(r"^\s*RUN .*", images, re.MULTILINE):
         if chores.CRON.search(line):
             continue
-        for tool in re.findall(r"\b(?:npx|node) [^&;]*", line):
-            description.remark(f"The container image runs `{tool.strip()}`. Add it to `build` if needed.")
+        if re.search(r"(^\s*RUN|&&|;)\s+(npx|node)\s+[\w./]", line):
+            description.remark(
+                "The container image builds something with Node.js itself. If pages need that, see "
+                "docs/source.md, A build of its own."
+            )
         for task in re.findall(r"manage\.py ([\w-]+)", line):
             if task not in {*_NOT_BUILT, *(step[0] for step in steps)}:
                 description.remark(

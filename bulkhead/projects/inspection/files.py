@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 
 from bulkhead.config.derived_settings import PROVIDED
@@ -32,11 +32,18 @@ VOLUMES_TEXT = f"""\
 volumes:
   - {{id: {UPLOADS}, quota_gigabytes: 1000, state: active}}
 """
+_REMOTE = ("storages.", "cloudinary", "minio_storage.", "django_minio_backend.", "django_s3_storage.")
 _BUCKET = """\
-if "UPLOADS_S3_OPTIONS" in os.environ:  # the environment has an object store or a bucket
-    import json
+import django
 
-    import django
+# A remote storage of the project is preferred to the object store. To move its files, see docs/move.md.
+KEEP_REMOTE_STORAGE = True
+_storage = globals().get("STORAGES", {}).get("default", {}).get("BACKEND", "")
+if django.VERSION < (5, 1):
+    _storage = globals().get("DEFAULT_FILE_STORAGE", _storage)
+_is_kept = KEEP_REMOTE_STORAGE and "UPLOADS_URL" in os.environ and _storage.startswith(REMOTE)
+if "UPLOADS_S3_OPTIONS" in os.environ and not _is_kept:  # the environment has an object store or a bucket
+    import json
 
     # Before Django 5.1, these settings replace STORAGES and conflict with it. Later versions ignore them.
     globals().pop("DEFAULT_FILE_STORAGE", None)
@@ -52,7 +59,7 @@ if "UPLOADS_S3_OPTIONS" in os.environ:  # the environment has an object store or
     }
 """
 _LOCAL_STATIC = """\
-if globals().get("STORAGES", {}).get("staticfiles", {}).get("BACKEND", "").startswith("storages."):
+if globals().get("STORAGES", {}).get("staticfiles", {}).get("BACKEND", "").startswith(REMOTE):
     STORAGES["staticfiles"] = {"BACKEND": "django.contrib.staticfiles.storage.StaticFilesStorage"}
 """
 # Libraries for protected downloads: their directory, their setting for X-Accel-Redirect, and its default.
@@ -79,8 +86,8 @@ def static(settings: Settings, description: Description) -> None:
     if isinstance(configured, str) and "//" in configured:
         description.remark(f"The cluster serves the static files at {url} instead of {configured}.")
     description.managed["STATIC_URL"] = f'"{url}"'
-    if any(text.startswith("storages.") for text in settings.texts("STORAGES")):
-        description.state(_LOCAL_STATIC)
+    if remote := _remote_storages(settings, "STORAGES"):
+        description.state(_LOCAL_STATIC.replace("REMOTE)", f"{_tuple(remote)})"))
     description.application["static"] = Line({"url": url, "directory": str(path)})
 
 
@@ -109,7 +116,10 @@ def uploads(settings: Settings, description: Description) -> None:
             else:
                 media["internal_path"] = f"{path_of(UPLOADS)}/private"
                 description.managed[root] = f'"{media["internal_path"]}"'
-    if uses := list(_directory_uses(layout)):
+    uses = list(_directory_uses(layout))
+    if commands := [use for use in uses if "management/commands/" in use]:
+        description.remark(f"These commands need a volume for uploads: {', '.join(commands[:MAX_USES])}.")
+    if uses := [use for use in uses if use not in commands]:
         media["needs_directory"] = True
         more = f", and {len(uses) - MAX_USES} more" * (len(uses) > MAX_USES)
         description.remark(
@@ -123,7 +133,14 @@ def uploads(settings: Settings, description: Description) -> None:
             "Uploads ignore AWS_LOCATION. If this cluster already has files below it, remove "
             "UPLOADS_INHERIT_AWS_SETTINGS from the overlay."
         )
-    description.state(_BUCKET)
+    remote = _remote_storages(settings, "STORAGES", "DEFAULT_FILE_STORAGE")
+    if remote:
+        description.remark(
+            f"The settings can use {', '.join(remote)}. As the default storage it is kept, unless the "
+            "environment has `uploads_s3`. Bulkhead does not back it up (docs/move.md)."
+        )
+    prefixes = [_REMOTE[0], *(name for name in remote if not name.startswith(_REMOTE[0]))]
+    description.state(_BUCKET.replace("REMOTE)", f"{_tuple(prefixes)})"))
     description.files[VOLUMES] = VOLUMES_TEXT
     urls = (settings.value("MEDIA_URL"), *sorted(settings.texts("MEDIA_URL")))
     if url := next(filter(None, (_url(text, "") for text in urls)), ""):
@@ -132,6 +149,23 @@ def uploads(settings: Settings, description: Description) -> None:
             "volume, as with one host, it is NOT FOUND unless a view of the project serves it. "
             f"To let ANYBODY read all of them, add `url: {url}` to `media`."
         )
+
+
+def _remote_storages(settings: Settings, *names: str) -> list[str]:
+    """The storage classes in these settings that keep files elsewhere, including the project's subclasses."""
+    tree, bases = settings.layout.tree, settings.layout.bases
+
+    def is_remote(backend: str) -> bool:
+        path = tree.find(backend.rpartition(".")[0], bases)
+        modules = re.findall(r"(?m)^(?:from|import) ([\w.]+)", tree.text(path)) if path else [backend]
+        return any(module.startswith(_REMOTE) for module in modules)
+
+    texts = {text for name in names for text in settings.texts(name)}
+    return sorted(text for text in texts if re.fullmatch(r"(\w+\.)+[A-Z]\w*", text) and is_remote(text))
+
+
+def _tuple(names: Sequence[str]) -> str:
+    return repr(tuple(names)).replace("'", '"')
 
 
 def _directory_uses(layout: Layout) -> Iterator[str]:

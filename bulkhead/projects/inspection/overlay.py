@@ -90,6 +90,9 @@ def _write_settings(layout: Layout, module: str, description: Description) -> No
         )
     assignments = "\n".join([*(f"{name} = {value}" for name, value in managed.items()), _COOKIES])
     imports = "import os" + "\nimport re" * any("re.search" in statement for statement in after)
+    imports += "\nfrom urllib.parse import parse_qsl, unquote, urlsplit" * any(
+        "urlsplit(" in line for line in after
+    )
     root = [_ROOT] * ("(_ROOT" in assignments)
     text = "\n\n".join([_HEADER, imports, *before, *root, load, assignments, "\n".join(after)])
     description.application["overlay"] = Line(DIRECTORY)

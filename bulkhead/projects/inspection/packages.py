@@ -53,6 +53,7 @@ def _listed(layout: Layout, python: str, description: Description) -> str:
         try:
             read = requirements.read(Source(tree.root, str(layout.base), "", tree.root.name), relative)
             text = read.lock(f"{python}.0") if read.lock else read.wanted
+            requirements.require_locked_sources(read)
         except SettingsError as error:
             if "(application.requirements)" in error.message:
                 continue  # a pyproject.toml without packages

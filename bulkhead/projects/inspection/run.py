@@ -11,7 +11,7 @@ from pathlib import Path
 from bulkhead.config import places
 from bulkhead.config.problem import listed
 from bulkhead.errors import SettingsError
-from bulkhead.operations.releases.build import git
+from bulkhead.operations.releases.build import git, uv
 from bulkhead.projects.inspection.describe import describe
 from bulkhead.projects.inspection.description import Description
 from bulkhead.projects.inspection.text import text_of
@@ -53,6 +53,10 @@ def files_for(
         raise SettingsError(
             "--ref is for Git URLs only.", hint=f"Omit it, and check out {ref} in that directory."
         )
+    if workspace := next(
+        (parent for parent in root.parents if uv.has_member(parent / "uv.lock", root)), None
+    ):
+        root, directory = workspace, str((root / (directory or "")).relative_to(workspace))
     description = _described(root, directory, root.name)
     return {**description.files, FILE: text_of(description, _relative(root, project))}
 

@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from bulkhead.projects.inspection import _limits
 from bulkhead.projects.inspection.commands import Command, of_project
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.environment import constant
@@ -38,7 +39,9 @@ def decide(settings: Settings, description: Description) -> None:
         description.application["celery"] = Line(application)
         description.state(_CONFIRMS)
         queues = _queues(settings, celery, description)
-        description.application["queues"] = Line({name: {} for name in queues})
+        description.application["queues"] = Line(
+            {name: _limits.of_queue(name, settings, celery, description) for name in queues}
+        )
         _exchanges(layout, queues, description)
         if beat := _beat(settings, application, celery):
             running["beat"] = {"command": beat, "single": True}
@@ -122,6 +125,11 @@ def _migrate(settings: Settings, commands: Sequence[Command], description: Descr
     if any(text.endswith("db.DatabaseCache") for text in settings.texts("CACHES")):
         steps.append(["createcachetable"])
     for command in commands:
+        # Only a remark: Compose's files are often for development, and may load sample data.
+        is_before_server = _SERVERS.search(command.text) and not _SERVERS.search(" ".join(command.words))
+        task = next(iter(command.management), "migrate")
+        if is_before_server and task not in {"migrate", *_IN_BUILD} and not re.match("wait|makemigr", task):
+            description.remark(f"`manage.py {task}` runs before the server. Add it to `migrate` if needed.")
         if (command.file, command.name) != ("Procfile", "release"):
             continue
         if command.needs_shell or not command.management:

@@ -10,7 +10,7 @@ from bulkhead.config.ansible_values import is_secret
 from bulkhead.config.derived_settings import PROVIDED
 from bulkhead.node.app_check.addresses import EXAMPLE, LOCAL, SITE_SETTING
 from bulkhead.node.app_check.variables import DEVELOPMENT, STAGE, SWITCH
-from bulkhead.node.release.settings_check import is_own_key
+from bulkhead.node.release.settings_check import IMPORT_PATH, is_own_key
 from bulkhead.projects.inspection import redis
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.environment import Variable, constant
@@ -26,6 +26,7 @@ _KNOWN = {
 _FIRST = "{{ public_hosts | first }}"
 _HOSTS = "{{ public_hosts | join(',') }}"
 _JSON_HOSTS = '["{{ public_hosts | join(\'", "\') }}"]'
+_PLATFORM_DOMAIN = re.compile(r"\.(herokuapp\.com|fly\.dev|onrender\.com|.*\.app|ngrok.*)")
 _EMPTY = {"int": "0", "float": "0", "bool": "False", "json": "{}"}
 # Expressions that read the text "False" as False.
 _BOOLEAN = re.compile(
@@ -85,11 +86,17 @@ def hosts(settings: Settings, description: Description) -> None:
     name = next(iter(names), "PUBLIC_HOSTS" if "ALLOWED_HOSTS" in description.varying else "ALLOWED_HOSTS")
     description.varying[name] = Line(_HOSTS)
     description.state(f'ALLOWED_HOSTS = os.environ["{name}"].split(",")\n')
-    if re.search(r"""f['"]\.\{|'\.' \+|'\.(%s|\{\})'""", text):  # a dot before a configurable name
+    # A dot before a configurable name, or before a literal one that is not a platform's.
+    literals = [host for host in settings.texts("ALLOWED_HOSTS") if not _PLATFORM_DOMAIN.fullmatch(host)]
+    has_subdomains = re.search(r"""f['"]\.\{|'\.' \+|'\.(%s|\{\})'""", text) or any(
+        re.fullmatch(r"(\.[\w-]+){2,}", host) for host in literals
+    )
+    if has_subdomains:
         description.state('ALLOWED_HOSTS.append("." + ALLOWED_HOSTS[0])  # its subdomains\n')
+    if has_subdomains or settings.current("TENANT_MODEL"):
         description.remark(
-            "The project serves subdomains. They need a wildcard in DNS and in acme_names "
-            "(docs/certificates.md), so they do not work in the lab."
+            "The project serves subdomains. Add `*.DOMAIN`, and any customers' own domains, to public_names "
+            "(docs/certificates.md, Subdomains)."
         )
 
 
@@ -123,7 +130,7 @@ def keys(settings: Settings, description: Description) -> None:
         if name not in description.managed and is_own_key(name, names):
             variable = settings.direct(ast.Name(name))
             value = variable.default if variable else constant(settings.current(name)[0].value)
-            if value and isinstance(value, str):
+            if value and isinstance(value, str) and not IMPORT_PATH.fullmatch(value):
                 secret = variable.name if variable else name
                 description.secrets.setdefault(secret, Line(None, _RANDOM))
                 description.managed[name] = f'os.environ["{secret}"]'

@@ -13,7 +13,7 @@ import yaml
 from bulkhead.config import secrets, shape
 from bulkhead.errors import SettingsError
 from bulkhead.projects.inspection.describe import VOLUMES_TEXT, describe
-from bulkhead.projects.inspection.run import FILE, operate
+from bulkhead.projects.inspection.run import FILE, files_for, operate
 from bulkhead.projects.inspection.text import text_of
 from tests.unit.config.test_preflight import World
 
@@ -83,7 +83,7 @@ def test_a_new_project_gets_settings_for_a_cluster(tmp_path: Path) -> None:
         "wsgi": "shop.wsgi:application",
         "environment": {"DJANGO_SETTINGS_MODULE": "bulkhead_settings"},
         "secrets": ["SECRET_KEY"],
-        "checks": {"strict": True, "version": 2},
+        "checks": {"strict": True, "version": 3},
         "build": [["python", "manage.py", "collectstatic", "--noinput"]],
         "migrate": ["python", "manage.py", "migrate", "--noinput"],
         "static": {"url": "/static/", "directory": "staticfiles"},
@@ -638,7 +638,7 @@ def test_the_examples(name: str) -> None:
 )
 def test_empty_or_invalid_settings(settings: str, tmp_path: Path) -> None:
     application, _, _ = inspected(tmp_path, {"shop/settings.py": settings})
-    assert application["checks"] == {"strict": True, "version": 2}
+    assert application["checks"] == {"strict": True, "version": 3}
     assert "from shop.settings import *" in overlay_of(tmp_path)
 
 
@@ -721,15 +721,63 @@ def test_settings_that_are_nested_too_deeply(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("host", "is_kept"), [('f".{DOMAIN}"', True), ('"." + DOMAIN', True), ('".herokuapp.com"', False)]
+    ("host", "is_kept"),
+    [
+        ('f".{DOMAIN}"', True),
+        ('"." + DOMAIN', True),
+        ('".shop.example.org"', True),
+        ('".herokuapp.com"', False),
+    ],
 )
 def test_subdomains_of_the_sites_own_name_stay_allowed(host, is_kept, tmp_path):
     settings = f'import os\nDOMAIN = os.environ["DOMAIN"]\nALLOWED_HOSTS = [{host}]\n'
     *_, text = inspected(tmp_path, {"shop/settings.py": settings})
-    assert ("acme_names" in text, "ALLOWED_HOSTS.append" in overlay_of(tmp_path)) == (is_kept, is_kept)
+    assert ("*.DOMAIN" in text, "ALLOWED_HOSTS.append" in overlay_of(tmp_path)) == (is_kept, is_kept)
 
 
 def test_manifests_of_other_platforms_are_named(tmp_path: Path) -> None:
     manifests = {"fly.toml": "", "config/deploy.yml": "", "mobile/app.json": "{}"}
     *_, text = inspected(tmp_path, {"shop/settings.py": STARTED, **manifests})
     assert [name for name in manifests if f"# {name} " in text] == ["fly.toml", "config/deploy.yml"]
+
+
+def test_time_limits_and_steps_of_the_old_platform_are_kept_or_named(tmp_path):
+    compose = """
+services:
+  web:
+    command: sh -c "python manage.py migrate && python manage.py sync_plans && gunicorn shop.wsgi -t 300"
+    environment: {SIGNUP_OPEN: "0", UNUSED: "1"}
+  ledger: {command: celery -A shop worker -Q ledger --concurrency 1 --time-limit 7200}
+"""
+    files = {
+        "shop/settings.py": 'import os\nSIGNUP = os.getenv("SIGNUP_OPEN", "1")\nCELERY_TASK_TIME_LIMIT = 900',
+        "shop/celery.py": 'app = Celery("shop")',
+        "compose.prod.yaml": compose,
+        "Dockerfile": "RUN chown -R node /node_modules /app\n",
+    }
+    application, _, text = inspected(tmp_path, files)
+    assert application["pools"]["web"]["timeout_seconds"] == 300
+    limits = {name: queue["soft_time_limit_seconds"] for name, queue in application["queues"].items()}
+    assert limits == {"celery": 900, "ledger": 7200}
+    assert all(part in text for part in ("sync_plans", "sets SIGNUP_OPEN.", "ledger ran one task"))
+    assert "node" not in text.lower()
+
+
+def test_management_command_does_not_rule_out_the_object_store(tmp_path):
+    files = {
+        "shop/settings.py": 'MEDIA_ROOT = "m"',
+        "shop/management/commands/seed.py": "settings.MEDIA_ROOT",
+    }
+    application, _, text = inspected(tmp_path, files)
+    assert application["media"] == {"volume": "uploads"}
+    assert "seed.py:1" in text
+
+
+def test_member_of_a_workspace_is_described_from_its_root(tmp_path):
+    lock = '[[package]]\nname = "store"\nsource = {virtual = "apps/store"}\n'
+    write(
+        tmp_path / "mono/apps/store", {"shop/settings.py": "", "pyproject.toml": "[project]\nname = 'store'"}
+    )
+    (tmp_path / "mono/uv.lock").write_text(lock)
+    application = yaml.safe_load(files_for(tmp_path, str(tmp_path / "mono/apps/store"))[FILE])["application"]
+    assert (application["source"], application["directory"]) == ("mono", "apps/store")

@@ -349,3 +349,27 @@ def test_only_a_strict_description_is_refused_and_it_can_waive() -> None:
         judge(Checks(strict=True, waive=("debug", "CACHE")), "app1", problems, lines.append)
     assert "DEBUG" not in refusal.value.message
     judge(Checks(strict=True, waive=("debug", "CACHES.default")), "app1", problems, lines.append)
+
+
+def test_own_database_url_is_used_without_the_clusters_ca(python, tmp_path):
+    project = Project(python, tmp_path, "").inspect()
+    assert project.settings()["DATABASES"]["default"]["OPTIONS"]["sslmode"] == "verify-full"
+    project.environment["DATABASE_URL"] = "postgres://ann:p%40ss@db.example.org/old?sslmode=require"
+    database = project.settings()["DATABASES"]["default"]
+    fields = [database[name] for name in ("HOST", "PORT", "NAME", "USER", "PASSWORD", "OPTIONS")]
+    assert fields == ["db.example.org", "", "old", "ann", "p@ss", {"sslmode": "require"}]
+
+
+@pytest.mark.parametrize("backend", ["storages.backends.s3.S3Storage", "shop.buckets.Media"])
+def test_own_remote_storage_is_kept_unless_the_environment_names_a_bucket(python, tmp_path, backend):
+    settings = (
+        f'MEDIA_ROOT = "m"\nSTORAGES = dict.fromkeys(["default", "staticfiles"], {{"BACKEND": "{backend}"}})'
+    )
+    files = {"shop/buckets.py": "from storages.backends.s3 import S3Storage\nclass Media(S3Storage): pass"}
+    project = Project(python, tmp_path, settings, **files).inspect()
+    project.environment |= {"UPLOADS_S3_OPTIONS": "{}", "UPLOADS_URL": "/uploads/"}
+    storages = project.settings()["STORAGES"]
+    assert (storages["default"]["BACKEND"], backend in project.text) == (backend, True)
+    assert storages["staticfiles"]["BACKEND"].startswith("django.")
+    del project.environment["UPLOADS_URL"]
+    assert project.settings()["STORAGES"]["default"]["BACKEND"] == "bulkhead_storage.Storage"
