@@ -106,7 +106,7 @@ def copy(
     """Replace this environment's database with a copy of another's."""
     from bulkhead.operations.commands.restore.fill import operate
 
-    with connected() as (inventory, connections):
+    with connected("db.copy") as (inventory, connections):
         operate(inventory, connections, from_, to=to, yes=yes, dry_run=dry_run)
 
 
@@ -115,7 +115,7 @@ def shell(_context: Context) -> int:
     """Open psql on the primary, in the application's database."""
     from bulkhead.operations.commands.databases.access import shell as operate
 
-    with connected() as (inventory, connections):
+    with connected("db.shell") as (inventory, connections):
         return operate(inventory, connections)
 
 
@@ -124,11 +124,14 @@ def dump(_context: Context, file: str) -> None:
     """Download a dump of the application's database."""
     from bulkhead.operations.commands.databases.access import dump as operate
 
-    with connected() as (inventory, connections):
+    with connected("db.dump") as (inventory, connections):
         operate(inventory, connections, Path(file).expanduser())
 
 
-@operation(file="A file of `pg_dump --format=custom`.", no_backup="Skip the backup of the current data.")
+@operation(
+    file="A file or directory of pg_dump, in any format. It may be gzipped.",
+    no_backup="Skip the backup of the current data.",
+)
 def load(
     _context: Context, file: str, no_backup: bool = False, yes: bool = False, dry_run: bool = False
 ) -> None:

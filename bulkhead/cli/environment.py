@@ -33,7 +33,8 @@ def choose(name: str | None, commands: Sequence[str]) -> str | None:
     _require_version(project / PIN)
     os.environ["BULKHEAD_PROJECT"] = str(project)
     default = project_file.default_environment()
-    if name is None and not os.environ.get("ANSIBLE_INVENTORY"):
+    is_preset = bool(os.environ.get("ANSIBLE_INVENTORY"))
+    if name is None and not is_preset:
         # `lab.up deploy` must not deploy to production.
         name = default if FIXED.keys().isdisjoint(commands) else None
         name = name or (places.LAB if places.INSTALLED else None)
@@ -41,7 +42,8 @@ def choose(name: str | None, commands: Sequence[str]) -> str | None:
         os.environ.update(places.lab_environment())
     elif name is not None:
         os.environ["ANSIBLE_INVENTORY"] = places.ansible_inventory(name)
-    if name and (default or name != places.LAB) and {"new", "environment.add"}.isdisjoint(commands):
+    is_implied = (name == default and not is_preset) if default else name == places.LAB
+    if name and not is_implied and {"new", "environment.add"}.isdisjoint(commands):
         screen.work_on(name)
     return name
 

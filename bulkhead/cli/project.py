@@ -89,6 +89,7 @@ def check(_context: Context) -> None:
     from bulkhead.operations.skeleton.playbooks import check as operate
 
     operate()
+    print("The inventory is valid. No host was contacted.")
 
 
 @operation(

@@ -34,7 +34,7 @@ def restore(
     from bulkhead.operations.commands.restore import application, copy, run
     from bulkhead.operations.skeleton.operation import Operation
 
-    with connected() as (inventory, connections):
+    with connected("db.restore") as (inventory, connections):
         if into is not None:
             copying = Operation(inventory, f"{RESTORE} --into {into}", yes, dry_run)
             copy.operate(copying, connections, into, to=to, remove=remove)

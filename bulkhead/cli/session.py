@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -12,10 +13,18 @@ if TYPE_CHECKING:
     from bulkhead.operations.skeleton.operation import Operation
 
 
-def connected() -> AbstractContextManager[tuple[Inventory, Connections]]:
+@contextmanager
+def connected(command: str = "") -> Iterator[tuple[Inventory, Connections]]:
     from bulkhead.cluster.connections import cluster
 
-    return cluster()
+    with cluster() as (inventory, connections):
+        for name in inventory.with_own_database if command.startswith("db.") else ():
+            print(
+                f"WARNING: {name} has its own DATABASE_URL. Bulkhead does not protect that database, and "
+                "this command acts on the cluster's.",
+                file=sys.stderr,
+            )
+        yield inventory, connections
 
 
 @contextmanager
@@ -23,5 +32,5 @@ def session(name: str, yes: bool, dry_run: bool, kind: str = "") -> Iterator[tup
     """Yields the first two arguments of an operation's function."""
     from bulkhead.operations.skeleton.operation import Operation
 
-    with connected() as (inventory, connections):
+    with connected(name) as (inventory, connections):
         yield Operation(inventory, name, yes, dry_run, kind), connections

@@ -105,7 +105,8 @@ OVERLAY: Mapping[str, Callable[[Entry], Any]] = {
     "application": lambda entry: entry.description,
     "application_suffix": lambda entry: f"-{entry.name}",
     "application_user_id": lambda entry: USER_ID + entry.get("slot"),
-    "public_hosts": lambda entry: entry.get("public_names"),  # a request for an address reaches the first
+    # A request for an address reaches the first application.
+    "public_hosts": lambda entry: [str(name).lstrip("*") for name in entry.get("public_names") or ()],
     "volumes": lambda _: [],
     "builder_user": lambda entry: f"{entry.name}-build",
     "builder_directory": lambda entry: f"/var/lib/bulkhead-build-{entry.name}",

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from typing import Any
 from urllib.parse import quote, urlencode
 
 Settings = Mapping[str, object]
@@ -59,6 +60,12 @@ def derived_settings(
     known = {**derived, **own}
     derived |= {alias: known[name] for alias, name in aliases.items() if name in known}
     return {name: value for name, value in derived.items() if name not in own}
+
+
+def has_own_database(application: Mapping[str, Any], varying: Collection[str] | None) -> bool:
+    """Whether the description sets DATABASE_URL. `varying`: the names of `application_environment`."""
+    parts = (application.get("environment"), application.get("secrets"), varying)
+    return any("DATABASE_URL" in (names or ()) for names in parts)
 
 
 def direct_settings(

@@ -7,10 +7,10 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, ConfigDict, Field, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config.application import HeaderName, HostName
+from bulkhead.config.application import HeaderName
 from bulkhead.config.backups import BackupBucket, UploadsBucket
 from bulkhead.config.cloud import Cloud, ReleaseBucket
-from bulkhead.config.forms import ProjectPath
+from bulkhead.config.forms import ProjectPath, PublicName
 from bulkhead.config.schema import Model, Name, NonNegative, Positive, Text, form
 from bulkhead.config.site import SiteLogin
 
@@ -144,7 +144,9 @@ class Environment(Lenient):
         description="Addresses shared by the load balancers. Without any, each serves its own address.",
         examples=["[{name: public1, address: 192.0.2.101, kind: public, owner: lb1}]"],
     )
-    public_names: tuple[HostName, ...] = Field((), description="DNS names of the public addresses.")
+    public_names: tuple[PublicName, ...] = Field(
+        (), description="DNS names of the public addresses, the main one first. The others may be wildcards."
+    )
     redirect_other_names: Annotated[bool, Field(strict=True)] = Field(
         False, description="Redirects the other `public_names` to the first, except those of a pool's route."
     )

@@ -21,6 +21,13 @@ UrlPath = Annotated[
 HostName = Annotated[
     str, form(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*", "a DNS name in lower case")
 ]
+PublicName = Annotated[
+    str,
+    form(
+        r"(\*\.(?=.+\.))?[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*",
+        "a DNS name in lower case, such as example.org or *.example.org",
+    ),
+]
 # HAProxy drops other headers (templates/haproxy/defaults.cfg.j2), so a route on them would never match.
 HeaderName = Annotated[str, form(r"[A-Za-z0-9-]+", "a header name of letters, digits and hyphens", 128)]
 HeaderValue = Annotated[

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any
 from bulkhead.config import applications
 from bulkhead.config.ansible_values import first_template, in_clear, is_secret, resolved
 from bulkhead.config.defaults import beside, completed
+from bulkhead.config.derived_settings import has_own_database
 from bulkhead.config.kept_inventory import kept
 from bulkhead.config.places import FILES, INSTALLED, ansible_environment, ansible_inventory, project
 from bulkhead.config.sizes import HostCapacity, nodes_of
@@ -121,11 +122,33 @@ class Inventory:
         names = ", ".join(self.application_names)
         return SettingsError(f"{self.environment_name} has several applications: {names}.", hint=hint)
 
+    @property
+    def with_own_database(self) -> list[str]:
+        """The applications whose description sets DATABASE_URL."""
+        scopes = (
+            [self]
+            if self.whole or not self.has_several
+            else map(self.for_application, self.application_names)
+        )
+        return [
+            scope.application_name
+            for scope in scopes
+            if has_own_database(scope.application, scope.variables.get("application_environment"))
+        ]
+
     def for_application(self, name: str) -> Inventory:
         """The inventory as if this were the cluster's only application."""
         whole = self.cluster
         if name == whole.application_name:
             return replace(whole, whole=whole)
+        entries = self.variables.get(applications.VARIABLE)
+        entry = entries.get(name) if isinstance(entries, Mapping) else None
+        if name not in self.application_names and isinstance(entry, Mapping) and not entry.get("removed"):
+            raise SettingsError(
+                f"The entry of {name!r} in `applications` needs `application`, and a positive number as "
+                f"`slot` (it has {entry.get('slot')!r}).",
+                hint="For its file and line, run: bulkhead check",
+            )
         if name not in self.application_names:
             state = (
                 "is removed" if name in applications.names(self.variables, removed=True) else "does not exist"

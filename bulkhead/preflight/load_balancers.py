@@ -28,6 +28,11 @@ def check(cluster: Cluster) -> list[Problem]:
 
 
 def _site(cluster: Cluster) -> Iterator[Problem]:
+    names = cluster.variable("public_names")
+    if isinstance(names, list) and names and (first := str(names[0])).startswith("*."):
+        message = f"the first name cannot be the wildcard {first}, because health checks request it"
+        hint = f"Put a plain name first: [{first[2:]}, '{first}']"
+        yield Problem(cluster.where("public_names", names), message, first, hint)
     if (login := cluster.variable("site_login")) and not cluster.variable(site.LOGIN_VARIABLE):
         hint = f"Run: bulkhead secrets.set {site.LOGIN_VARIABLE}"
         yield Problem(cluster.where("site_login", login), "it has no password", site.LOGIN_VARIABLE, hint)

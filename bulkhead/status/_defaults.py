@@ -1,4 +1,4 @@
-"""Settings of `bulkhead new` that an older project lacks. Any value counts as a decision, also `false`."""
+"""Choices of a project that protect it less than those of `bulkhead new`."""
 
 from __future__ import annotations
 
@@ -8,6 +8,14 @@ from bulkhead.status.judge import Judge
 
 
 def check(judge: Judge) -> None:
+    _missing_settings(judge)
+    for name in judge.inventory.with_own_database:
+        message = f"{name} has its own DATABASE_URL. Bulkhead does not back up or monitor that database"
+        judge.report(Code.own_database, name, message, "see docs/settings.md#your-own-database")
+
+
+def _missing_settings(judge: Judge) -> None:
+    """Any value counts as a decision, also `false`."""
     inventory = judge.inventory
     hosts, brokers = list(inventory.everyone.values()), inventory.hosts("brokers")
     settings = {

@@ -145,6 +145,7 @@ class Code(Enum):
     pgbouncer_down = CRITICAL, DB, "PgBouncer does not run on the primary"
     etcd_unhealthy = WARNING, DB, "A member of etcd is unhealthy"
     etcd_no_quorum = WARNING, DB, "etcd has no quorum, so PostgreSQL cannot fail over"
+    own_database = NOTICE, DB, "An application has its own `DATABASE_URL`, which Bulkhead does not protect"
     etcd_exposed = NOTICE, DB, "An etcd with known security bugs shares a host with the application"
 
     backup_key_missing = WARNING, BACKUP, "There are no backups, because their key is missing"

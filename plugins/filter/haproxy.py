@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import datetime
 import ipaddress
+import math
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -71,6 +72,15 @@ def haproxy_all_sites(
         }
         for site in (first, *additional)
     ]
+
+
+def haproxy_name_rules(sites: Sequence[Mapping[str, Any]]) -> list[tuple[str, str]]:
+    """Each name with its site's suffix, the most specific last. The first site is the default, so it needs
+    rules only to take its names back from another's wildcard."""
+    rules = [(name, site["suffix"]) for site in sites[1:] for name in site["names"]]
+    if any("*" in name for name, _ in rules):
+        rules += [(name, sites[0]["suffix"]) for name in sites[0]["names"]]
+    return sorted(rules, key=lambda rule: len(rule[0]) if "*" in rule[0] else math.inf)
 
 
 def haproxy_has_port_conflict(application: Mapping[str, Any], ssh_port: int | str) -> bool:
@@ -227,6 +237,7 @@ class FilterModule:
         return {
             "haproxy_pools": haproxy_pools,
             "haproxy_all_sites": haproxy_all_sites,
+            "haproxy_name_rules": haproxy_name_rules,
             "haproxy_has_port_conflict": haproxy_has_port_conflict,
             "haproxy_routes": haproxy_routes,
             "haproxy_queue_limit": haproxy_queue_limit,

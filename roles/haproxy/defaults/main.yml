@@ -38,6 +38,7 @@ haproxy_valkey_port: 6379
 # Off, because browsers remember it, and then refuse a certificate that they do not trust. `bulkhead new` sets it.
 haproxy_hsts_seconds: 0
 
+haproxy_public_names: []
 # By default, the site is public under all of its names.
 haproxy_redirected_names: []
 haproxy_site_login: {}

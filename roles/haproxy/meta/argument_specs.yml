@@ -243,6 +243,11 @@ argument_specs:
         type: int
         default: 0
         description: Time for which browsers use only HTTPS, unless the application sends its own HSTS header.
+      haproxy_public_names:
+        type: list
+        elements: str
+        default: []
+        description: Names of the first application, which take precedence over another one's wildcard.
       haproxy_redirected_names:
         type: list
         elements: str

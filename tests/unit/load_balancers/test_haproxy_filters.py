@@ -141,3 +141,11 @@ def test_given_certificate_is_one_secret_file_with_its_key() -> None:
 def test_public_port_that_only_a_vip_has_free(port: int, expected: bool) -> None:
     application = {"pools": {"web": {"port": 8001}, "git": {"port": 8002, "listen_port": port}}}
     assert filters.haproxy_has_port_conflict(application, "22") is expected
+
+
+def test_most_specific_name_decides_the_application():
+    names = {"": ["a.example.org"], "-eu": ["eu.example.org", "*.eu.example.org"], "-all": ["*.example.org"]}
+    sites = [{"suffix": suffix, "names": own} for suffix, own in names.items()]
+    rules = filters.haproxy_name_rules(sites)
+    assert [suffix for _, suffix in rules] == ["-all", "-eu", "-eu", ""]
+    assert filters.haproxy_name_rules(sites[:1]) == []

@@ -114,10 +114,10 @@ application_environment:
   FORGE_ALLOWED_HOSTS: "{{ public_hosts | join(',') }}"
   FORGE_TRUSTED_ORIGINS: "{{ ['https://'] | product(public_hosts) | map('join') | join(',') }}"
 
-# Public names and addresses of the application.
+# Public names and addresses of the application. A wildcard starts with a dot here, as in Django's ALLOWED_HOSTS.
 public_hosts: >-
-  {{ [public_names, cluster_vips | addresses_of_kind('public'), public_load_balancers | map(attribute='address')]
-     | flatten }}
+  {{ [public_names | map('replace', '*', ''), cluster_vips | addresses_of_kind('public'),
+      public_load_balancers | map(attribute='address')] | flatten }}
 
 # DNS names of the public addresses. They are added to the certificate.
 public_names: []

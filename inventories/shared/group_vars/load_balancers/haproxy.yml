@@ -35,6 +35,7 @@ haproxy_stats_previous_logins: "{{ previous_passwords | previous_logins('haproxy
 # Host header of health checks. The application must accept it.
 haproxy_check_host: "{{ public_hosts | first }}"
 haproxy_site_name: "{{ public_hosts | first }}"
+haproxy_public_names: "{{ public_names | default([]) }}"
 haproxy_redirected_names: "{{ public_names | default([]) if redirect_other_names | default(false) else [] }}"
 haproxy_site_login: "{{ site_login | default({}, true) }}"
 haproxy_site_password: "{{ site_password | default('', true) }}"
