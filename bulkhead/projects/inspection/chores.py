@@ -17,7 +17,7 @@ _NICKNAMES = {"@hourly": "0 * * * *", "@daily": "0 0 * * *", "@weekly": "0 0 * *
 # Only plain arguments, up to the end of the line or a redirection.
 _MANAGE = re.compile(r"""manage\.py((?: +[\w=.:/-]+)+?)(?: *$| *\d?>| *\||["'] *(?:$|[>|]))""")
 _ROUTINE = re.compile(
-    r"(make)?migrat|collectstatic|compilemessages|compress|runserver|check$|shell|test|wait"
+    r"(make)?migrat|collectstatic|compilemessages|compress|runserver|check$|show|shell|test|wait"
 )
 _APT = re.compile(r"\bapt(?:-get)? +(?:-\S+ +)*install ([^&;|\n]*)")
 # Programs that applications run, with the same name in Debian 13. Libraries have versions in theirs.
@@ -81,8 +81,12 @@ def _timers(settings: Settings, description: Description) -> None:
 def _entrypoints(layout: Layout, description: Description) -> None:
     """Only a remark: a step may load sample data, or depend on a condition of the script."""
     described = str([line.value for line in description.application.values()])
-    for path, text in _texts(layout, "*entrypoint*", "start*", "boot*.sh", "release*.sh", "run*.sh"):
-        tasks = dict.fromkeys(re.findall(r"(?:manage\.py|django-admin) +([a-z]\w+)", text))
+    procfiles = "\n".join(text for _, text in _texts(layout, "Procfile"))
+    scripts = re.findall(r"(?m)^web: *(?:(?:ba)?sh +)?(?:\S*/)?([\w.-]+)\s*$", procfiles)
+    for path, text in _texts(
+        layout, "*entrypoint*", "start*", "boot*.sh", "release*.sh", "run*.sh", *scripts
+    ):
+        tasks = dict.fromkeys(re.findall(r"(?:manage\.py|django-admin) +([a-z][\w-]+)", text))
         if steps := [task for task in tasks if not _ROUTINE.match(task) and task not in described]:
             description.remark(f"{path} also runs {', '.join(steps)}. Add those that you need to `migrate`.")
 

@@ -167,11 +167,10 @@ def _named(layout: Layout) -> Iterator[tuple[str, PurePosixPath]]:
 
 
 def entry(layout: Layout, kind: str) -> str:
-    """`module:application` of WSGI or ASGI; empty if there is none."""
-    for path in (
-        *layout.tree.below(layout.base, f"{kind}.py"),
-        *layout.tree.below(layout.base, f"{kind}/__init__.py"),
-    ):
+    """`module:application` of WSGI or ASGI, preferably in the package of the settings; or empty."""
+    paths = [path for name in (".py", "/__init__.py") for path in layout.tree.below(layout.base, kind + name)]
+    package = settings_module(layout).partition(".")[0]
+    for path in sorted(paths, key=lambda path: layout.module_of(path).partition(".")[0] != package):
         name = layout.module_of(path)
         if name and not ASIDE & {*path.parts} and re.search(r"\bapplication\b", layout.tree.text(path)):
             return f"{name}:application"

@@ -71,7 +71,7 @@ def _processes(
         arguments = command.management
         task = next(iter(arguments), "")
         is_elsewhere = command.is_celery or _SERVERS.search(command.text) or task in {"migrate", *_IN_BUILD}
-        if is_elsewhere or (command.file, command.name) == ("Procfile", "release"):
+        if is_elsewhere or (command.file == "Procfile" and command.name in ("release", "web")):
             continue
         is_python = bool(command.words) and re.fullmatch(
             r"python[\d.]*|rq|dramatiq|huey\S*", command.words[0]

@@ -77,3 +77,20 @@ def test_ignored_settings_do_not_shape_the_description(tmp_path):
     subprocess.run(["git", "init", "--quiet", tmp_path / "shop"], check=True)
     files = {"shop/settings.py": APPS + "from .mine import *", "shop/mine.py": "MEDIA_ROOT = 'm'"}
     assert "media" not in draft(tmp_path, {**files, ".gitignore": "mine.py"})[0]
+
+
+def test_script_of_the_web_process_is_read_for_steps(tmp_path):
+    script = "python manage.py showmigrations\npython manage.py sync-plans\ngunicorn shop.wsgi\n"
+    _, text = draft(tmp_path, {"shop/settings.py": APPS, "Procfile": "web: bash bin/web", "bin/web": script})
+    assert "bin/web also runs sync-plans." in text
+    assert "`processes`" not in text
+
+
+def test_entry_point_belongs_to_the_chosen_settings(tmp_path):
+    files = {
+        "Dockerfile": "ENV DJANGO_SETTINGS_MODULE=shop.conf",
+        "shop/conf.py": APPS,
+        "shop/wsgi.py": "application = 1",
+        "sample/wsgi.py": "application = 1",
+    }
+    assert draft(tmp_path, files)[0]["wsgi"] == "shop.wsgi:application"
