@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import getpass
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -57,6 +58,10 @@ def set_secret(name: str) -> None:
         raise SettingsError(
             f"The value of {name} is empty or not valid.", hint="Use UTF-8 text up to 128 KiB."
         )
+    if value != value.strip() and "\n" not in value.strip():
+        print(f"WARNING: the value of {name} starts or ends with whitespace, which is kept.", file=sys.stderr)
+    if re.match(rf"""\s*(export )?{re.escape(name)}=|(["']).*\2$""", value):
+        print(f"WARNING: the value of {name} has its name or quotes, which are kept.", file=sys.stderr)
     value = Verbatim(value) if first_template(value) else value
     parent = vault_name(APPLICATION_SECRETS, own.suffix)
     change: dict[str, object] = {parent: (file.values.get(parent) or {}) | {name: value}}

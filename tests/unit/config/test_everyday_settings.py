@@ -35,7 +35,9 @@ def test_secret_is_set_edited_and_never_shown(tmp_path, monkeypatch):
     create(str(project))
     bulkhead("secrets")
     bulkhead("secrets", "set", "DJANGO_SECRET_KEY=hunter2", code=2)
-    bulkhead("secrets", "set", "DJANGO_SECRET_KEY", stdin='hunter2 {{ é "\n#line\r\n')
+    for value in ("hunter2\n\n\n", "hunter2 \n", 'DJANGO_SECRET_KEY="hunter2"', "'hunter2'\n"):
+        assert "WARNING" in bulkhead("secrets", "set", "DJANGO_SECRET_KEY", stdin=value)
+    assert "WARNING" not in bulkhead("secrets", "set", "DJANGO_SECRET_KEY", stdin='hunter2 {{ é "\n#line\r\n')
     bulkhead("secrets", "edit", EDITOR="echo '[' >>", code=2)
     bulkhead("secrets", "edit", EDITOR="perl -i -pe s/hunter2/hunter3/")
     bulkhead("secrets", "rekey")
