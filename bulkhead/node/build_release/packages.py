@@ -34,6 +34,8 @@ KEPT_ENVIRONMENTS = 3
 # Python never checks this bytecode: hosts cannot rewrite it, and a release's sources do not change.
 COMPILE = ["-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash"]
 DIRECTORY = re.compile(r"(?P<editable>-e )?(?P<path>\.[^\s\[;]*)(?P<extras>\[[^\]]*\])?")
+ORIGIN = "  # only from "  # after a requirement: its private index
+_DEFAULT_INDEX = "https://pypi.org/simple"
 
 
 @dataclass(frozen=True)
@@ -197,11 +199,18 @@ def _cached_environment(
             ("hashed", lock.hashed, ["--require-hashes"]),
             ("direct", lock.direct, []),
         ):
-            if lines:
+            for index in dict.fromkeys(line.partition(ORIGIN)[2] for line in lines):
+                options, variables = list(lock.options), dict(environment)
+                if index:
+                    # In a file, this replaces all other indexes. The pip that installs a package's build
+                    # tools does not read the file, so it gets the usual indexes from the environment.
+                    options = [f"--index-url {index}"]
+                    variables["PIP_EXTRA_INDEX_URL"] = _usual_indexes(pip(home, python), environment)
                 file = cached / f"{name}.txt"
-                file.write_text("\n".join([*lock.options, *lines, ""]))
-                arguments = [*arguments, "--requirement", str(file)]
-                run("packages", [*command, *arguments], environment, source, of_packages, "pip install")
+                group = [line for line in lines if line.partition(ORIGIN)[2] == index]
+                file.write_text("\n".join([*options, *group, ""]))
+                install = [*command, *arguments, "--requirement", str(file)]
+                run("packages", install, variables, source, of_packages, "pip install")
         compile_all(venv, environment, python)
     (cached / "complete").touch()
     os.utime(cached)
@@ -209,6 +218,14 @@ def _cached_environment(
     for old in newest[KEPT_ENVIRONMENTS:]:
         shutil.rmtree(old)
     return cached
+
+
+def _usual_indexes(program: Sequence[str], environment: Mapping[str, str]) -> str:
+    """The indexes of pip's configuration and environment, separated by spaces."""
+    listing = subprocess.check_output([*program, "config", "list"], env=environment, text=True)
+    settings = re.findall(r"(?m)^\S+\.(extra-)?index-url='(.*)'$", listing)
+    urls = [value.replace("\\n", " ") for _, value in settings]
+    return " ".join([*urls, *[_DEFAULT_INDEX] * all(is_extra for is_extra, _ in settings)])
 
 
 def resolve(

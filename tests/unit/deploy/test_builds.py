@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 import threading
+from pathlib import Path
 from urllib.parse import quote
 
 import pytest
@@ -188,6 +189,20 @@ python-versions = ">=3.8"
 files = [{{file = "{name}-1.0.tar.gz", hash = "{hash}"}}]
 {more}
 """
+UV_LOCK = """version = 1
+requires-python = ">=3.11"
+[[package]]
+name = "shop"
+version = "1.0"
+source = {{virtual = "."}}
+dependencies = [{{name = "smallshelf"}}]
+metadata = {{requires-dist = [{{name = "smallshelf"}}]}}
+[[package]]
+name = "smallshelf"
+version = "1.0"
+source = {{registry = "{index}"}}
+sdist = {{url = "{index}smallshelf/smallshelf-1.0.tar.gz", hash = "{hash}"}}
+"""
 
 
 @only_long
@@ -305,6 +320,34 @@ def test_credentials_work_for_indexes_and_git_and_never_leak(builder, shop, tmp_
     texts += [file.read_bytes() for file in kept if file.is_file()]
     for form in (PASSWORD, quote(PASSWORD, safe="")):
         assert not [text[:200] for text in texts if form.encode() in text]
+
+
+@only_long
+@pytest.mark.parametrize(("version", "is_asked"), [(2, True), (3, False)])
+@pytest.mark.parametrize("tool", ["uv", "poetry"])
+def test_private_package_is_requested_only_from_its_index(
+    builder, shop, tmp_path, server, monkeypatch, tool, version, is_asked
+):
+    """Its build needs a package of the other index."""
+    requested = []
+    monkeypatch.setattr(Index, "log_request", lambda self, *_: requested.append(self.path))
+    source = package(tmp_path / "smallshelf-1.0", "smallshelf")
+    write(source, {"pyproject.toml": PROJECT.replace("[]", '["tinyshelf"]'), "tool": f"{tool}{version}"})
+    name = tmp_path / "served/private/smallshelf" / source.name
+    hashed = digest(Path(shutil.make_archive(name, "gztar", tmp_path, source.name))).partition("=")[2].strip()
+    sdist(tmp_path / "served/public/tinyshelf", "tinyshelf")
+    shutil.copytree(builder.home / "wheels", tmp_path / "served/public/gunicorn")
+    index = f"http://{server}/private/"
+    origin = f'[package.source]\ntype = "legacy"\nurl = "{index}"'
+    locks = {
+        "uv": UV_LOCK.format(index=index, hash=hashed),
+        "poetry": POETRY.format(name="smallshelf", hash=hashed, more=origin),
+    }
+    write(shop, {f"{tool}.lock": locks[tool], "pyproject.toml": MEMBER.format("shop", ["smallshelf"])})
+    secrets = {"PIP_INDEX_URL": f"http://{USER}:{quote(PASSWORD, safe='')}@{server}/public/"}
+    release, _ = build(builder, shop, "smallshelf", secrets=secrets, checks={"version": version})
+    assert imported(release) == "smallshelf 1.0"
+    assert ("/public/smallshelf/" in requested) == is_asked
 
 
 def test_syntax_errors_do_not_fail_the_build(tmp_path):

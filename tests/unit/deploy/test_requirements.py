@@ -245,3 +245,9 @@ server = {path = "server"}
 def test_a_path_from_pip_freeze_under_conda_is_refused(tmp_path):
     write(tmp_path, {"requirements.txt": "certifi @ file:///build/certifi\n"})
     assert "pip list --format=freeze" in refusal(tmp_path)
+
+
+def test_extra_index_needs_hashes(tmp_path):
+    text = "--extra-index-url https://packages.example.com/simple/\nshelf==1"
+    assert read(write(tmp_path, {"requirements.txt": text})).unlocked_sources
+    assert not read(write(tmp_path, {"requirements.txt": f"{text} {HASH}"})).unlocked_sources

@@ -9,6 +9,8 @@ from functools import cache
 
 from uv import find_uv_bin
 
+from bulkhead.node.build_release.packages import ORIGIN
+
 COMPILE = ["pip", "compile", "--no-config", "--offline", "--quiet", "--no-header", "--emit-index-url", "-"]
 
 
@@ -17,6 +19,15 @@ def options(urls: Iterable[str]) -> list[str]:
     by default, or the operator's mirror in its place."""
     others = {url.rstrip("/") for url in urls}
     return [f"--extra-index-url {url}" for url in sorted(others - {_public()} if others else others)]
+
+
+def origin(url: str) -> str:
+    """Returns the comment that restricts a line of a lock to its private index; empty for the public one."""
+    return f"{ORIGIN}{url.rstrip('/')}" if "://" in url and options([url]) else ""
+
+
+def without_origins(lock: str) -> str:
+    return "".join(f"{line.partition(ORIGIN)[0]}\n" for line in lock.splitlines())
 
 
 @cache

@@ -16,7 +16,7 @@ from bulkhead.config.application import Application
 from bulkhead.config.derived_settings import PROVIDED
 from bulkhead.errors import SettingsError
 from bulkhead.node import build_release
-from bulkhead.operations.releases.build import _local_files, _modules, requirements, source
+from bulkhead.operations.releases.build import _local_files, _modules, indexes, requirements, source
 from bulkhead.operations.releases.build.requirements import Requirements
 from bulkhead.operations.releases.build.source import Source, SourceFile, source_files
 from bulkhead.operations.releases.manifest import Platform
@@ -58,6 +58,8 @@ def read(application: Application, revision: str = "", varying: Collection[str] 
                 *varying,
             }
             files = {path: _local_files.without_variables(file, given) for path, file in files.items()}
+        elif lock := required.lock:  # their builders may be unable to reach the index that the lock names
+            required = replace(required, lock=lambda python: indexes.without_origins(lock(python)))
         files |= {file.path: file for file in _added(application, opened.directory)}
         in_order = _modules.completed(list(files.values()), opened.directory)
         return Inputs(in_order, opened.directory, opened.commit, required, warnings)

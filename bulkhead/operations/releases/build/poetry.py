@@ -197,7 +197,7 @@ def _line(package: Package, files: list[Mapping[str, str]]) -> str:
         return f"./{source['url']}{hashes}"
     if source.get("type") == "url":
         return f"{name} @ {source['url']}{hashes}"
-    return f"{name}=={package['version']}{hashes}"
+    return f"{name}=={package['version']}{hashes}{indexes.origin(source.get('url', ''))}"
 
 
 def _indexes(packages: list[Package]) -> list[str]:

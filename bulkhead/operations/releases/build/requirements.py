@@ -37,6 +37,10 @@ _LOCK_FIRST = (
     "Run `uv lock` or `poetry lock`, and commit the file. For a member of a workspace, set "
     "application.source to the workspace, and application.directory to the member."
 )
+_HASH_FIRST = (
+    "Pin them with `uv pip compile --generate-hashes --emit-index-url`, or use --index-url with an index "
+    "that has all packages."
+)
 BUILD_TOOLS = ("flit", "hatch", "pdm", "poetry", "setuptools", "uv")
 
 
@@ -81,7 +85,7 @@ def require_locked_sources(requirements: Requirements) -> None:
     if requirements.unlocked_sources:
         raise SettingsError(
             f"{requirements.unlocked_sources}, so a build would ask the public index for private packages.",
-            hint=_LOCK_FIRST,
+            hint=_HASH_FIRST if requirements.files else _LOCK_FIRST,
         )
 
 
@@ -215,14 +219,16 @@ def _of_text(source: Source, file: Path) -> Requirements:
     directories = _directories(packages)
     rest = [line for line in packages if line not in hashed and not _directories([line])]
     is_locked = bool(hashed) and all(map(AT_COMMIT.fullmatch, rest))
-    text = _text([*options, *packages])
+    text, name = _text([*options, *packages]), os.path.relpath(file, source.root)
+    is_ambiguous = not is_locked and any(line.startswith("--extra-index-url") for line in options)
     return Requirements(
-        os.path.relpath(file, source.root),
+        name,
         (lambda _python: text) if is_locked else None,
         wanted=f"-r {os.path.relpath(file, source.project)}\n",
         options=tuple(options),
         files=tuple(os.path.relpath(path, source.root) for path in files),
         directories=directories,
+        unlocked_sources=f"{name} has --extra-index-url, but no hashes" if is_ambiguous else "",
     )
 
 

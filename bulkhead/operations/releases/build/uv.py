@@ -48,10 +48,14 @@ def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
             f"uv cannot read {file}: {result.stderr.strip().removeprefix('error: ')}",
             hint=f"Run `uv lock` in {project}.",
         )
-    registries = [package.get("source", {}).get("registry", "") for package in lock["package"]]
-    options = indexes.options(url for url in registries if "://" in url)  # the others are directories
-    lines = [*options, *result.stdout.replace("\\\n", "").splitlines()]
-    return lambda _python: [" ".join(line.split()) for line in lines]
+    registries = {
+        f"{package['name']}=={package.get('version')}": package.get("source", {}).get("registry", "")
+        for package in lock["package"]
+    }
+    lines = indexes.options(url for url in registries.values() if "://" in url)  # the others are directories
+    for line in result.stdout.replace("\\\n", "").splitlines():
+        lines.append(" ".join(line.split()) + indexes.origin(registries.get(line.partition(" ")[0], "")))
+    return lambda _python: lines
 
 
 def _production(pyproject: dict[str, Any]) -> list[str]:
