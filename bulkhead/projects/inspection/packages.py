@@ -10,7 +10,7 @@ from bulkhead.operations.releases.build import requirements
 from bulkhead.operations.releases.build.poetry import allows
 from bulkhead.operations.releases.build.source import Source
 from bulkhead.projects.inspection.description import Description, Line
-from bulkhead.projects.inspection.layout import LOCKED, PRODUCTION, Layout, lists
+from bulkhead.projects.inspection.layout import HERE, LOCKED, PRODUCTION, Layout, lists
 
 # Debian packages for hosts, and for the builder, which has a C compiler and the headers of PostgreSQL.
 NEEDED: dict[str, tuple[str, str]] = {
@@ -62,6 +62,7 @@ def _listed(layout: Layout, python: str, description: Description) -> str:
         else:
             paths = [*read.files, *(f"{directory}/pyproject.toml" for directory in read.directories)]
             text += "\n".join(tree.text(PurePosixPath(path)) for path in paths)
+        _name_other_files(layout, folder / file, description)
         if relative not in LOCKED:
             is_guess = file not in files and not re.search("/(base|requirements).txt", file)
             description.application["requirements"] = Line(relative, "a guess" if is_guess else "")
@@ -73,6 +74,19 @@ def _listed(layout: Layout, python: str, description: Description) -> str:
     note = f"no file lists the packages: {export} > requirements.txt"
     description.application["requirements"] = Line("requirements.txt", note, is_open=True)
     return ""
+
+
+def _name_other_files(layout: Layout, chosen: PurePosixPath, description: Description) -> None:
+    """Images may install a second file on top of the project's own packages."""
+    if chosen.suffix == ".txt":
+        return
+    paths = re.findall(r"\bpip3? install .*?-r +(\S+\.txt)", "\n".join(layout.images()))
+    files = [str(file) for file in layout.tree.below(HERE, "*.txt")]
+    if others := [file for file in files if any(f"/{path}".endswith(f"/{file}") for path in paths)]:
+        description.remark(
+            f"A build installs only {chosen}, but an image also installs {', '.join(others)}. If the site "
+            "needs both, list them in a requirements.txt: `-e .` and `-r FILE`."
+        )
 
 
 def _python(layout: Layout, description: Description) -> str:

@@ -94,3 +94,14 @@ def test_entry_point_belongs_to_the_chosen_settings(tmp_path):
         "sample/wsgi.py": "application = 1",
     }
     assert draft(tmp_path, files)[0]["wsgi"] == "shop.wsgi:application"
+
+
+def test_second_list_of_packages_is_named(tmp_path):
+    files = {
+        "shop/settings.py": APPS,
+        "pyproject.toml": '[project]\nname = "shop"\ndependencies = ["django"]\n',
+        "deploy/more.txt": "whitenoise",
+        "Dockerfile": "RUN uv pip install -r /opt/shop/deploy/more.txt",
+    }
+    (write(tmp_path, files) / "requirements.txt").unlink()
+    assert "deploy/more.txt" in text_of(describe(tmp_path, None, "shop"), "../shop")
