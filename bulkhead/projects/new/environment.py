@@ -160,6 +160,7 @@ class Environment:
         if self.domains:
             addresses = listed(member.public_address for member in self.members)
             yield f"Before you converge, point DNS for {listed(self.domains)} at {addresses}."
+            yield "If the site is live elsewhere, leave its DNS as it is, and follow docs/move.md."
             yield "The converge gets certificates from Let's Encrypt, and accepts its terms of service."
         else:
             yield "Without --domain, browsers do not trust the site's certificate (docs/certificates.md)."

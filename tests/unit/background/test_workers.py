@@ -270,6 +270,19 @@ def test_undrain_fails_if_a_consumer_is_missing(cluster: Cluster, inventory: Inv
         run_undrain(inventory, cluster, "worker1", yes=True)
 
 
+def test_first_deploy_waits_for_the_statistics(cluster, monkeypatch):
+    counts = [1, 0, 0]
+    monkeypatch.setattr(worker_cluster, "SETTLE_SECONDS", 30)
+    monkeypatch.setattr(worker_cluster, "POLL_SECONDS", 0.01)
+    monkeypatch.setattr(
+        cluster,
+        "inspect",
+        lambda: (cluster.nodes, broker_cluster(queues=all_queues(mail={"consumers": counts.pop()}))),
+    )
+    worker_cluster.wait_counted(cluster)
+    assert not counts
+
+
 def test_undrain_trusts_the_host_without_queue_data(cluster: Cluster, inventory: Inventory) -> None:
     cluster.nodes["worker1"] = node("worker1", drained_release())
     cluster.brokers = replace(broker_cluster(), queues=None)

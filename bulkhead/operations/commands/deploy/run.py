@@ -53,6 +53,7 @@ from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.stop import StoppedError, stoppable
 from bulkhead.operations.tiers.application.cluster import DeployCluster
 from bulkhead.operations.tiers.application.hosts import AppNode
+from bulkhead.operations.tiers.workers.cluster import RealWorkerCluster, wait_counted
 from bulkhead.terminal import live
 from bulkhead.terminal.live import as_json
 from bulkhead.terminal.text import plural
@@ -128,6 +129,11 @@ def operate(
             except PartialError:  # the release is live
                 live_release.record(inventory, connections, plan.target.id, say_line)
                 raise
+            is_first = not skipped and not any(plan.before.values())
+            if is_first and prepared.application.queues and inventory.hosts("workers"):
+                wait_counted(
+                    RealWorkerCluster(inventory, connections, actions)
+                )  # or `status` reports an outage
             finish()
 
 

@@ -259,6 +259,20 @@ def wait_served(host: str, cluster: WorkerCluster) -> None:
         )
 
 
+def wait_counted(cluster: WorkerCluster) -> None:
+    """Waits until the brokers' statistics, which lag by seconds, show a consumer for each served queue."""
+
+    def is_counted() -> bool:
+        nodes, brokers = cluster.inspect()
+        served = {name for node in nodes.values() for name in serves(node, cluster.tier)}
+        return not brokers or all(
+            (queue := brokers.queue(name)) and queue.consumers != 0
+            for name in served.intersection(cluster.tier.deadlines)
+        )
+
+    poll_until(is_counted, seconds=SETTLE_SECONDS, poll_seconds=POLL_SECONDS)
+
+
 def _not_served(
     host: str, nodes: Mapping[str, HostFacts], brokers: rabbitmq.BrokerCluster | None, tier: Tier
 ) -> list[str]:
