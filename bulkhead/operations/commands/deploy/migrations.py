@@ -99,7 +99,7 @@ def added(
         new = manifest.migrations
     lines = new_lines(new, files.get(str(node.current), ()), manifest.migration_risks if manifest else None)
     if node.current is None and len(lines) > 1:  # the first release
-        lines = [f"{NEW}all {len(lines)} migrations"]
+        lines = [f"{NEW}all that the database lacks. The source has {len(lines)}, without its libraries"]
     servers = [other.host for other in candidates if other.has_pools and plan.target.id in other.sha256]
     pending = ask_django(servers[0], plan.target.id) if ask_django and servers else None
     if pending is not None:
