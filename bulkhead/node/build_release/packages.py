@@ -35,7 +35,6 @@ KEPT_ENVIRONMENTS = 3
 COMPILE = ["-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash"]
 DIRECTORY = re.compile(r"(?P<editable>-e )?(?P<path>\.[^\s\[;]*)(?P<extras>\[[^\]]*\])?")
 ORIGIN = "  # only from "  # after a requirement: its private index
-_DEFAULT_INDEX = "https://pypi.org/simple"
 
 
 @dataclass(frozen=True)
@@ -225,7 +224,11 @@ def _usual_indexes(program: Sequence[str], environment: Mapping[str, str]) -> st
     listing = subprocess.check_output([*program, "config", "list"], env=environment, text=True)
     settings = re.findall(r"(?m)^\S+\.(extra-)?index-url='(.*)'$", listing)
     urls = [value.replace("\\n", " ") for _, value in settings]
-    return " ".join([*urls, *[_DEFAULT_INDEX] * all(is_extra for is_extra, _ in settings)])
+    if all(is_extra for is_extra, _ in settings):  # only its help names pip's default
+        wide = {**environment, "COLUMNS": "500"}
+        usage = subprocess.check_output([*program, "install", "--help"], env=wide, text=True)
+        urls += re.findall(r"--index-url .*?\(default (\S+)\)", usage)
+    return " ".join(urls)
 
 
 def resolve(

@@ -412,3 +412,10 @@ def test_front_ends_are_built_and_leave_no_packages(builder, shop, conda, manage
     release, _ = build(builder, shop, secrets=conda | offline, frontends=frontends, **parts)
     assert imported(release) == "true"
     assert any("is-number" in path for path in content(release)) == (manager != "yarn@4.5.3")
+
+
+def test_pip_names_its_default_index(home):
+    environment = {"PIP_CONFIG_FILE": "/dev/null", "PIP_EXTRA_INDEX_URL": "https://packages.example.com"}
+    extra, default = packages._usual_indexes(packages.pip(home), environment).split()
+    assert extra == environment["PIP_EXTRA_INDEX_URL"]
+    assert re.fullmatch(r"https://\S+/simple/?", default)
