@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator
 from difflib import get_close_matches
+from functools import cache
 from pathlib import Path
 
 import yaml
@@ -27,15 +28,14 @@ CONNECTION = (
 ALSO_VALID = re.compile(
     r"ansible_(ssh_(host|port|user|private_key|(extra_)?args)|private_key_file|become_\w+)"
 )
-VARIABLE = re.compile(r"^([a-z]\w*):", re.MULTILINE)
+VARIABLE = re.compile(r"^([a-z_]\w*):", re.MULTILINE)
 
 
 def typos(files: Iterable[Path], names: Iterable[str]) -> Iterator[Problem]:
     """`names`: known variables, besides the roles' defaults and the shared group_vars."""
     texts = {file: file.read_text(errors="replace") for file in files}
-    sources = (*FILES.glob("roles/*/defaults/*.yml"), *FILES.glob("inventories/shared/group_vars/*/*.yml"))
     known = {*names, *(f"ansible_{name}" for name in CONNECTION)}
-    known.update(name for source in sources for name in VARIABLE.findall(source.read_text()))
+    known |= _defined_in("roles/*/defaults/*.yml") | _defined_in("inventories/shared/group_vars/*/*.yml")
     # An operator's own variable appears in a template, or is the value of a field that names a secret.
     uses = re.findall(r"(?s)\{[{%].*?[}%]\}|\b(?:key|secret): \w+", "\n".join(texts.values()))
     used = set(re.findall(r"\w+", " ".join(uses)))
@@ -53,6 +53,12 @@ def typos(files: Iterable[Path], names: Iterable[str]) -> Iterator[Problem]:
                 yield from _near_miss(where, name, TIERS, "group")
             elif name not in used and _is_variable(file, parents):
                 yield from _near_miss(where, name, known, "variable")
+
+
+@cache
+def _defined_in(pattern: str) -> frozenset[str]:
+    """The variables of Bulkhead's files that match."""
+    return frozenset(name for file in FILES.glob(pattern) for name in VARIABLE.findall(file.read_text()))
 
 
 def _keys(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -34,6 +34,7 @@ from bulkhead.config.secrets import NAMES as SECRET_NAMES
 from bulkhead.config.tiers import TIERS
 from bulkhead.node.probes.converged import digest
 from bulkhead.preflight import play_inputs
+from bulkhead.preflight._scopes import _Scopes
 from bulkhead.preflight.applications import entries
 from bulkhead.preflight.check import check
 from bulkhead.preflight.cluster import Cluster
@@ -184,9 +185,12 @@ def _without_controller(groups: Mapping[str, Sequence[str]]) -> dict[str, list[s
 class _Evaluator:
     """Evaluates variables, and keeps the reason for each one that fails."""
 
-    def __init__(self, hostvars: HostVars, templar: Templar) -> None:
+    def __init__(self, hostvars: HostVars, templar: Templar, application: str = "") -> None:
         self.hostvars = hostvars
         self.templar = templar
+        self.application = application
+        self.scopes: dict[str, _Scopes] = {}
+        self.results: dict[Hashable, Any] = {}
         self.variables: dict[str, dict[str, Any]] = {}
         self.hosts: dict[str, dict[str, Any]] = {}
         self.shared: dict[tuple[str, int], Any] = {}
@@ -194,7 +198,8 @@ class _Evaluator:
 
     def in_scope(self, application: str, names: set[str]) -> _Evaluator:
         """An evaluator for an additional application. It keeps the values of variables other than `names`."""
-        own, overlay = _Evaluator(self.hostvars, self.templar), scope(application)
+        own, overlay = _Evaluator(self.hostvars, self.templar, application), scope(application)
+        own.scopes = self.scopes
         for host, values in self.hosts.items():
             own.variables[host] = self.variables[host] | overlay
             own.hosts[host] = {name: value for name, value in values.items() if name not in names}
@@ -206,15 +211,15 @@ class _Evaluator:
         if host not in self.variables:
             # As a task on the host sees them. `hostvars[host]` lacks hostvars, which some templates use.
             self.variables[host] = {**self.hostvars.raw_get(host), "hostvars": self.hostvars}
+            self.scopes[host] = _Scopes(self.variables[host], self.templar, self.results)
         variables = self.variables[host]
-        templar = self.templar.copy_with_new_env(available_variables=variables)
         for name in sorted({*names} - values.keys()):
             if name in variables and (host, name) not in self.broken:
                 raw = variables[name]
                 shared = self.shared if name in COMMON else {}
                 try:
                     if (name, id(raw)) not in shared:
-                        shared[name, id(raw)] = templar.template(raw)
+                        shared[name, id(raw)] = self.scopes[host].value(self.application, name)
                     values[name] = shared[name, id(raw)]
                 except AnsibleError as error:
                     self.broken[host, name] = " ".join(str(error).split())

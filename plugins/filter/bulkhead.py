@@ -26,6 +26,9 @@ from bulkhead.config.site import project_page
 from bulkhead.config.sizes import BEAT_MEGABYTES, HostCapacity, nodes_of, peak
 from bulkhead.config.tiers import TIERS
 
+# By host, with the `hostvars` that they are from. Reading them takes milliseconds.
+_DESCRIPTIONS: dict[str, tuple[Any, list[Any]]] = {}
+
 
 def _filter(function: Callable[..., Any]) -> Callable[..., Any]:
     """Converts the first argument to plain data. Others, such as hostvars, are too slow to convert."""
@@ -52,15 +55,21 @@ def _of_application(function: Callable[..., Any]) -> Callable[..., Any]:
     return wrapped
 
 
-def _completed(context: Any, application: Any) -> Any:
+def _completed(context: Any, application: Any, everyone: Sequence[Any] = ()) -> Any:
     nodes = functools.partial(_nodes, context)
-    return completed(plain(application), lambda: beside(nodes, application, _descriptions(context)))
+    return completed(
+        plain(application), lambda: beside(nodes, application, everyone or _descriptions(context))
+    )
 
 
 def _descriptions(context: Any) -> list[Any]:
     """Those of all applications. In the scope of an additional one, only `hostvars` has the first."""
-    variables = context["hostvars"][context["inventory_hostname"]] if context.get(SCOPE) else context
-    return list(map(plain, descriptions(variables)))
+    if not context.get(SCOPE):
+        return list(map(plain, descriptions(context)))
+    hostvars, host = context["hostvars"], context["inventory_hostname"]
+    if _DESCRIPTIONS.get(host, (None,))[0] is not hostvars:
+        _DESCRIPTIONS[host] = hostvars, list(map(plain, descriptions(hostvars[host])))
+    return _DESCRIPTIONS[host][1]
 
 
 def _nodes(context: Any) -> frozenset[HostCapacity]:
@@ -101,9 +110,8 @@ def memory_share(context: Any, megabytes: int, tier: str) -> int:
     minimums = {}
     if node.pools or node.queues:
         beat = context.get("celery_beat_memory_megabytes", BEAT_MEGABYTES)
-        minimums[APPLICATION] = sum(
-            peak(_completed(context, own), node, beat) for own in _descriptions(context)
-        )
+        everyone = _descriptions(context)
+        minimums[APPLICATION] = sum(peak(_completed(context, own, everyone), node, beat) for own in everyone)
     return divide(megabytes, tiers, minimums)[tier]
 
 
@@ -111,7 +119,8 @@ def memory_share(context: Any, megabytes: int, tier: str) -> int:
 def memory_limits(context: Any, megabytes: int, application: str) -> Mapping[str, Any]:
     """The value of `release_memory_limits`; empty on a host that runs no application."""
     tiers = [group for group in TIERS if context["inventory_hostname"] in _hosts_of(context, group)]
-    applications = ((own, _completed(context, own)) for own in _descriptions(context))
+    everyone = _descriptions(context)
+    applications = ((own, _completed(context, own, everyone)) for own in everyone)
     beat = context.get("celery_beat_memory_megabytes", BEAT_MEGABYTES)
     return ceiling.limits(int(megabytes), tiers, applications, int(beat)).get(application) or {}
 
