@@ -145,7 +145,7 @@ def test_nothing_to_do_and_dry_runs_change_nothing(inventory: Inventory) -> None
             drain,
             "app1 is already drained from web. Nothing to do. To undo: bulkhead undrain app1",
         ),
-        (set(), undrain, "app1 is not drained from web. Nothing to do."),
+        (set(), undrain, "app1 is not drained from web, so its pools need no change."),
     ],
 )
 def test_redundant_command_prints_one_line_and_is_recorded(

@@ -104,7 +104,7 @@ def undrain(operation: Operation, cluster: Pools, request: DrainRequest, pools: 
     names = listed(pool.name for pool in pools)
     if not any(marked(host, pools, _balancers_of(host, cluster, pools))):
         operation.has_nothing_to_do(
-            f"{host} is not drained from {names}. Nothing to do.",
+            f"{host} is not drained from {names}, so its pools need no change.",
             host=host,
             pools=[pool.name for pool in pools],
         )

@@ -172,7 +172,7 @@ def migration_lines(old: Database, new: Database, migrate: Sequence[str]) -> lis
     if behind := sorted(set(old.migrations) - set(new.migrations)):
         lines.append(f"The new data lacks migrations that the replaced database had: {listed(behind)}.")
     if migrate:
-        lines.append(f"Apply the migrations of the current release: bulkhead app.run {shlex.join(migrate)}")
+        lines.append(f"If a release is running, apply its migrations: bulkhead app.run {shlex.join(migrate)}")
     return lines
 
 
