@@ -216,6 +216,7 @@ MODULES = {
 }
 
 PARTS = {
+    "terminal.screen": ["terminal.tasks", "terminal.streams", "terminal.released"],
     "brokers": ["operations.tiers.brokers", "operations.tiers.base"],
     "drills.operate": ["operations.drills.drill", "operations.drills.recovery", "operations.drills.page"],
     "failover.upkeep": ["operations.tiers.load_balancers"],

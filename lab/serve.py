@@ -28,7 +28,8 @@ from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.run import operate
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers import move
-from bulkhead.terminal.screen import clock, outlive_readers, typed_again, work_on
+from bulkhead.terminal.screen import clock
+from bulkhead.terminal.streams import outlive_readers, typed_again, work_on
 
 TIMEOUT_SECONDS = 60
 POLL_SECONDS = 0.5

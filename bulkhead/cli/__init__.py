@@ -28,7 +28,6 @@ from bulkhead.cli import (
 )
 from bulkhead.cli import operations as on
 from bulkhead.cli.options import make_fab_strict
-from bulkhead.cli.selection import add_app_options
 
 # Most objects are modules, which live until exit. Scanning them takes a tenth of a short command's time.
 gc.freeze()
@@ -78,7 +77,6 @@ namespace = Collection(
     uploads=uploads.collection,
     repos=Collection("repos", on.move),
 )
-add_app_options(namespace)
 
 # The sections of `bulkhead --help`.
 COMMANDS = {

@@ -7,7 +7,7 @@ from invoke.context import Context
 
 from bulkhead.cli.session import connected
 from bulkhead.errors import SettingsError
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 
 @operation()

@@ -5,8 +5,9 @@ from __future__ import annotations
 from invoke.collection import Collection
 from invoke.context import Context
 
+from bulkhead.cli._selection import ONE, one
 from bulkhead.cli.session import session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 
 @operation(
@@ -22,31 +23,33 @@ def inspect(_context: Context, where: str, ref: str | None = None, directory: st
 
 
 @operation(
-    command="The program and its arguments.", host="Host to run it on. Default: the first reachable one."
+    command="The program and its arguments.",
+    host="Host to run it on. Default: the first reachable one.",
+    app=ONE,
 )
-def run(_context: Context, command: str, host: str | None = None) -> int:
+def run(_context: Context, command: str, host: str | None = None, app: str | None = None) -> int:
     """Run a command on a host, with the application's settings."""
     from bulkhead.operations.commands.app_run import operate
 
-    return operate(command, host)
+    return operate(command, host, select=one(app))
 
 
-@operation(try_="Also use each file storage, cache and broker once. Sends no mail and no task.")
-def check(_context: Context, json: bool = False, try_: bool = False) -> None:
+@operation(try_="Also use each file storage, cache and broker once. Sends no mail and no task.", app=ONE)
+def check(_context: Context, json: bool = False, try_: bool = False, app: str | None = None) -> None:
     """Check the application's real settings on a host; deploy nothing."""
     from bulkhead.operations.commands.deploy.check import operate
 
-    with session("app.check", yes=True, dry_run=False) as (started, connections):
+    with session("app.check", yes=True, dry_run=False, select=one(app)) as (started, connections):
         connections.fail_fast = True
         operate(started, connections, as_json=json, try_services=try_)
 
 
-@operation()
-def restart(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
+@operation(app=ONE)
+def restart(_context: Context, yes: bool = False, dry_run: bool = False, app: str | None = None) -> None:
     """Restart the application, one host at a time, without downtime."""
     from bulkhead.operations.commands.maintenance.application import restart as operate
 
-    with session("app.restart", yes, dry_run) as started:
+    with session("app.restart", yes, dry_run, select=one(app)) as started:
         operate(*started)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 
 @operation()

@@ -7,9 +7,10 @@ from pathlib import Path
 from invoke.collection import Collection
 from invoke.context import Context
 
+from bulkhead.cli._selection import ONE, one
 from bulkhead.cli.restores import drill, promote, restore
 from bulkhead.cli.session import connected, session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 
 def _import(
@@ -23,13 +24,14 @@ def _import(
     finish: bool = False,
     yes: bool = False,
     dry_run: bool = False,
+    app: str | None = None,
 ) -> None:
     """Import an existing PostgreSQL database into the cluster."""
     from bulkhead.operations.commands.database_import.run import ImportRequest, operate
 
     steps = {"rehearse": rehearse, "switch": switch, "back": back, "finish": finish}
     request = ImportRequest.of(url, steps, passfile=passfile, one_way=one_way)
-    with session(request.name, yes, dry_run) as run:
+    with session(request.name, yes, dry_run, select=one(app)) as run:
         operate(*run, request)
 
 
@@ -43,6 +45,7 @@ import_database = operation(
     switch="Cut over to the cluster.",
     back="Switch back to the source, keeping all changes.",
     finish="Remove the replication setup on both sides.",
+    app=ONE,
 )(_import)
 
 
@@ -95,6 +98,7 @@ def backup(_context: Context, full: bool = False, yes: bool = False, dry_run: bo
 @operation(
     from_="The environment whose backups are copied. They are only read.",
     to="The point in time: 14:05, '2026-12-22 14:05:30 UTC', '10 min ago'. Default: now.",
+    app=ONE,
 )
 def copy(
     _context: Context,
@@ -102,43 +106,50 @@ def copy(
     to: str | None = None,
     yes: bool = False,
     dry_run: bool = False,
+    app: str | None = None,
 ) -> None:
     """Replace this environment's database with a copy of another's."""
     from bulkhead.operations.commands.restore.fill import operate
 
-    with connected("db.copy") as (inventory, connections):
+    with connected("db.copy", select=one(app)) as (inventory, connections):
         operate(inventory, connections, from_, to=to, yes=yes, dry_run=dry_run)
 
 
-@operation()
-def shell(_context: Context) -> int:
+@operation(app=ONE)
+def shell(_context: Context, app: str | None = None) -> int:
     """Open psql on the primary, in the application's database."""
     from bulkhead.operations.commands.databases.access import shell as operate
 
-    with connected("db.shell") as (inventory, connections):
+    with connected("db.shell", select=one(app)) as (inventory, connections):
         return operate(inventory, connections)
 
 
-@operation(file="A new file, for pg_restore 17 or later.")
-def dump(_context: Context, file: str) -> None:
+@operation(file="A new file, for pg_restore 17 or later.", app=ONE)
+def dump(_context: Context, file: str, app: str | None = None) -> None:
     """Download a dump of the application's database."""
     from bulkhead.operations.commands.databases.access import dump as operate
 
-    with connected("db.dump") as (inventory, connections):
+    with connected("db.dump", select=one(app)) as (inventory, connections):
         operate(inventory, connections, Path(file).expanduser())
 
 
 @operation(
     file="A file or directory of pg_dump, in any format. It may be gzipped.",
     no_backup="Skip the backup of the current data.",
+    app=ONE,
 )
 def load(
-    _context: Context, file: str, no_backup: bool = False, yes: bool = False, dry_run: bool = False
+    _context: Context,
+    file: str,
+    no_backup: bool = False,
+    yes: bool = False,
+    dry_run: bool = False,
+    app: str | None = None,
 ) -> None:
     """Replace the application's database with a dump."""
     from bulkhead.operations.commands.restore.load import operate
 
-    with session("db.load", yes, dry_run) as run:
+    with session("db.load", yes, dry_run, select=one(app)) as run:
         operate(*run, Path(file).expanduser(), backup=not no_backup)
 
 

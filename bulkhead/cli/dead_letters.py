@@ -7,8 +7,9 @@ from typing import Any
 from invoke.collection import Collection
 from invoke.context import Context
 
+from bulkhead.cli._selection import ONE, one
 from bulkhead.cli.session import connected, session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 SELECTION = {
     "id": "Only these IDs or ID prefixes, comma-separated.",
@@ -18,7 +19,7 @@ SELECTION = {
 }
 
 
-@operation(**SELECTION)
+@operation(**SELECTION, app=ONE)
 def show(
     _context: Context,
     id: str | None = None,
@@ -26,12 +27,13 @@ def show(
     queue: str | None = None,
     limit: str | None = None,
     json: bool = False,
+    app: str | None = None,
 ) -> None:
     """List failed messages, with their task and cause."""
     from bulkhead.operations.commands import dead_letters
 
     selection = dead_letters.Selection.of(id, task, queue, limit)
-    with connected() as (inventory, connections):
+    with connected(select=one(app)) as (inventory, connections):
         dead_letters.show(inventory, connections, selection, as_json=json)
 
 
@@ -45,15 +47,16 @@ def _change(action: str, summary: str) -> Any:
         limit: str | None = None,
         yes: bool = False,
         dry_run: bool = False,
+        app: str | None = None,
     ) -> None:
         from bulkhead.operations.commands import dead_letters
 
         selection = dead_letters.Selection.of(id, task, queue, limit).require_scope(all)
-        with session(f"dead-letters.{action}", yes, dry_run) as run:
+        with session(f"dead-letters.{action}", yes, dry_run, select=one(app)) as run:
             dead_letters.change(*run, action, selection)
 
     change.__name__, change.__doc__ = action, summary
-    return operation(all="Select all dead letters.", **SELECTION)(change)
+    return operation(all="Select all dead letters.", app=ONE, **SELECTION)(change)
 
 
 collection = Collection(

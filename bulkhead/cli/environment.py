@@ -9,7 +9,7 @@ from pathlib import Path
 from bulkhead import __version__
 from bulkhead.config import places, project_file
 from bulkhead.errors import SettingsError
-from bulkhead.terminal import screen
+from bulkhead.terminal import streams
 
 PIN = project_file.NAME
 WITHOUT = ("new", "inspect", "up", "down")  # commands that need no environment
@@ -44,7 +44,7 @@ def choose(name: str | None, commands: Sequence[str]) -> str | None:
         os.environ["ANSIBLE_INVENTORY"] = places.ansible_inventory(name)
     is_implied = (name == default and not is_preset) if default else name == places.LAB
     if name and not is_implied and {"new", "environment.add"}.isdisjoint(commands):
-        screen.work_on(name)
+        streams.work_on(name)
     return name
 
 

@@ -6,7 +6,7 @@ from invoke.collection import Collection
 from invoke.context import Context
 
 from bulkhead.cli.session import session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 HOST = "A host, or several: db4,db5."
 TIER = "Remove it from this group only, or several: databases,caches. Its other tiers keep running."

@@ -9,7 +9,7 @@ from invoke.collection import Collection
 from invoke.context import Context
 
 from bulkhead.cli.session import connected, session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 DEADLINE = "Seconds to wait for open connections. Default: 600, or 30 for internal VIPs."
 PUBLIC_DEADLINE = "Seconds to wait for its open connections. Default: 600."

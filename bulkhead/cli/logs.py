@@ -6,8 +6,9 @@ import time
 
 from invoke.context import Context
 
+from bulkhead.cli._selection import ALL_OR_ONE, all_or_one
 from bulkhead.cli.session import connected
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 
 @operation(
@@ -24,6 +25,7 @@ from bulkhead.terminal.screen import operation
     queue="Only this queue's workers.",
     unit="Only these systemd units, such as patroni,etcd.",
     json="Print entries as JSON, one per line.",
+    app=ALL_OR_ONE,
 )
 def logs(
     _context: Context,
@@ -39,6 +41,7 @@ def logs(
     unit: str | None = None,
     until: str | None = None,
     json: bool = False,
+    app: str | None = None,
 ) -> int:
     """Show the logs of all hosts, merged by time."""
     from bulkhead.config._journals import receivers
@@ -46,7 +49,7 @@ def logs(
     from bulkhead.operations.commands.logs.run import run
 
     options = Options(since, until, lines, grep, errors, request, pool, queue, unit, follow)
-    with connected() as (inventory, connections):
+    with connected(select=all_or_one(app)) as (inventory, connections):
         query = query_of(inventory, options, time.time())
         ring = receivers(inventory.everyone) if inventory.variables.get("journal_upload_enabled") else {}
         copies = {sender: inventory.host(receiver) for sender, receiver in ring.items()}
@@ -54,4 +57,4 @@ def logs(
 
 
 logs.operand_anywhere = True
-logs.short_flags = {"lines": ["n"], "until": []}  # as in journalctl and tail
+logs.short_flags = {"lines": ["n"], "until": [], "app": []}  # as in journalctl and tail

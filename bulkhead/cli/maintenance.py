@@ -5,25 +5,32 @@ from __future__ import annotations
 from invoke.collection import Collection
 from invoke.context import Context
 
+from bulkhead.cli._selection import ONE, one
 from bulkhead.cli.session import session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 
-@operation(allow="Addresses or networks that still reach the site, comma-separated.")
-def on(_context: Context, allow: str | None = None, yes: bool = False, dry_run: bool = False) -> None:
+@operation(allow="Addresses or networks that still reach the site, comma-separated.", app=ONE)
+def on(
+    _context: Context,
+    allow: str | None = None,
+    yes: bool = False,
+    dry_run: bool = False,
+    app: str | None = None,
+) -> None:
     """Show users a maintenance page instead of the site."""
     from bulkhead.operations.commands.maintenance.mode import turn_on
 
-    with session("maintenance.on", yes, dry_run) as started:
+    with session("maintenance.on", yes, dry_run, select=one(app)) as started:
         turn_on(*started, allow)
 
 
-@operation()
-def off(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
+@operation(app=ONE)
+def off(_context: Context, yes: bool = False, dry_run: bool = False, app: str | None = None) -> None:
     """End maintenance mode, and open the site to all users."""
     from bulkhead.operations.commands.maintenance.mode import turn_off
 
-    with session("maintenance.off", yes, dry_run) as started:
+    with session("maintenance.off", yes, dry_run, select=one(app)) as started:
         turn_off(*started)
 
 

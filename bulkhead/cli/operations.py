@@ -5,26 +5,27 @@ from __future__ import annotations
 from invoke.context import Context
 
 from bulkhead.cli import lb
+from bulkhead.cli._selection import ALL_OR_ONE, ONE, all_or_one, one
 from bulkhead.cli.session import connected, session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 SKIP = "Hosts to leave out, comma-separated. They catch up by themselves when they return."
 
 
-@operation()
-def status(_context: Context, json: bool = False) -> int:
+@operation(app=ALL_OR_ONE)
+def status(_context: Context, json: bool = False, app: str | None = None) -> int:
     """Show the cluster's health, problems and suggested fixes."""
     from bulkhead.status import run
 
-    return run(as_json=json)
+    return run(as_json=json, select=all_or_one(app))
 
 
-@operation()
-def queues(_context: Context, json: bool = False) -> int:
+@operation(app=ONE)
+def queues(_context: Context, json: bool = False, app: str | None = None) -> int:
     """Show queue depths and stuck queues."""
     from bulkhead.status.queue_screen import run
 
-    return run(as_json=json)
+    return run(as_json=json, select=one(app))
 
 
 @operation()
@@ -43,12 +44,12 @@ def volumes(_context: Context, json: bool = False) -> int:
     return run(as_json=json)
 
 
-@operation()
-def releases(_context: Context, json: bool = False) -> int:
+@operation(app=ONE)
+def releases(_context: Context, json: bool = False, app: str | None = None) -> int:
     """Show which release each host runs, and past deploys."""
     from bulkhead.operations.commands.deploy.releases import run
 
-    return run(as_json=json)
+    return run(as_json=json, select=one(app))
 
 
 @operation(
@@ -79,6 +80,7 @@ def dashboard(
     skip=SKIP,
     ref="Build this branch, tag or commit of the source.",
     source="Build this directory instead of application.source, as in CI.",
+    app=ONE,
 )
 def deploy(
     _context: Context,
@@ -96,6 +98,7 @@ def deploy(
     skip: str | None = None,
     ref: str | None = None,
     source: str | None = None,
+    app: str | None = None,
 ) -> None:
     """Deploy a release in batches, without downtime."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -121,7 +124,7 @@ def deploy(
         ref=ref,
         source=source,
     )
-    with connected() as (inventory, connections):
+    with connected(select=one(app)) as (inventory, connections):
         connections.fail_fast = True
         operate(inventory, connections, request)
 
@@ -131,6 +134,7 @@ def deploy(
     release="ID of the release to roll back to. Default: the one before the last deploy.",
     json="Print events as JSON, one per line.",
     skip=SKIP,
+    app=ONE,
 )
 def rollback(
     _context: Context,
@@ -139,13 +143,14 @@ def rollback(
     yes: bool = False,
     dry_run: bool = False,
     skip: str | None = None,
+    app: str | None = None,
 ) -> None:
     """Roll back to the previous release; migrations are not reverted."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
     from bulkhead.operations.commands.deploy.run import operate
 
     request = DeployRequest("rollback", release, yes=yes, dry_run=dry_run, as_json=json, skip=skip)
-    with connected() as (inventory, connections):
+    with connected(select=one(app)) as (inventory, connections):
         connections.fail_fast = True
         operate(inventory, connections, request)
 
@@ -215,7 +220,7 @@ DRAIN = {
 }
 
 
-@operation(last="Drain it even if too few other hosts remain.", **DRAIN)
+@operation(last="Drain it even if too few other hosts remain.", **DRAIN, app=ALL_OR_ONE)
 def drain(
     _context: Context,
     host: str,
@@ -224,16 +229,17 @@ def drain(
     without_lock: str | None = None,
     yes: bool = False,
     dry_run: bool = False,
+    app: str | None = None,
 ) -> None:
     """Take a host out of service, letting its work finish."""
     from bulkhead.operations.commands.drain.request import DrainRequest
     from bulkhead.operations.commands.drain.run import drain as operate
 
-    with connected() as (inventory, connections):
+    with connected(select=all_or_one(app)) as (inventory, connections):
         operate(inventory, connections, DrainRequest(host, pool, last, without_lock, yes, dry_run))
 
 
-@operation(**DRAIN)
+@operation(**DRAIN, app=ALL_OR_ONE)
 def undrain(
     _context: Context,
     host: str,
@@ -241,21 +247,24 @@ def undrain(
     without_lock: str | None = None,
     yes: bool = False,
     dry_run: bool = False,
+    app: str | None = None,
 ) -> None:
     """Put a drained host back into service."""
     from bulkhead.operations.commands.drain.request import DrainRequest
     from bulkhead.operations.commands.drain.run import undrain as operate
 
-    with connected() as (inventory, connections):
+    with connected(select=all_or_one(app)) as (inventory, connections):
         operate(inventory, connections, DrainRequest(host, pool, False, without_lock, yes, dry_run))
 
 
-@operation()
-def restart_workers(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
+@operation(app=ONE)
+def restart_workers(
+    _context: Context, yes: bool = False, dry_run: bool = False, app: str | None = None
+) -> None:
     """Restart the workers, one host at a time."""
     from bulkhead.operations.commands.maintenance.workers import restart as operate
 
-    with session("workers.restart", yes, dry_run) as run:
+    with session("workers.restart", yes, dry_run, select=one(app)) as run:
         operate(*run)
 
 

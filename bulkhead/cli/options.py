@@ -15,7 +15,7 @@ from invoke.parser.context import to_flag
 from invoke.program import Program
 
 from bulkhead.errors import SettingsError
-from bulkhead.terminal.screen import Task
+from bulkhead.terminal.tasks import Task
 
 DRY = ("--dry", "-R")
 DRY_VARIABLES = ("INVOKE_RUN_DRY", "FABRIC_RUN_DRY")

@@ -18,7 +18,7 @@ from bulkhead.cli.environment import choose
 from bulkhead.cli.help import command_help, usage
 from bulkhead.cli.options import StrictProgram, short_name, unknown_option
 from bulkhead.errors import Error, SettingsError
-from bulkhead.terminal.screen import outlive_readers
+from bulkhead.terminal.streams import outlive_readers
 
 USAGE = """\
 Usage: bulkhead [--environment NAME] COMMAND [OPERANDS] [OPTIONS]

@@ -6,7 +6,7 @@ from typing import Any
 
 from invoke.context import Context
 
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 ENVIRONMENT_HELP: dict[str, Any] = {
     "domain": "The site's DNS names, comma-separated. They get certificates from Let's Encrypt.",

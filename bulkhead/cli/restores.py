@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from invoke.context import Context
 
+from bulkhead.cli._selection import ALL_OR_ONE, all_or_one
 from bulkhead.cli.session import connected, session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 
 @operation(
@@ -16,6 +17,7 @@ from bulkhead.terminal.screen import operation
     back="Roll back an unfinished restore.",
     no_backup="Skip the backup of the current data, even if its WAL cannot be archived.",
     all_apps="Rewind the whole cluster, if it has several applications.",
+    app=ALL_OR_ONE,
 )
 def restore(
     _context: Context,
@@ -28,13 +30,14 @@ def restore(
     yes: bool = False,
     dry_run: bool = False,
     all_apps: bool = False,
+    app: str | None = None,
 ) -> None:
     """Restore the database to a point in time."""
     from bulkhead.cluster.history import RESTORE
     from bulkhead.operations.commands.restore import application, copy, run
     from bulkhead.operations.skeleton.operation import Operation
 
-    with connected("db.restore") as (inventory, connections):
+    with connected("db.restore", select=all_or_one(app)) as (inventory, connections):
         if into is not None:
             copying = Operation(inventory, f"{RESTORE} --into {into}", yes, dry_run)
             copy.operate(copying, connections, into, to=to, remove=remove)

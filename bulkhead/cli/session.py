@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from bulkhead.cluster.connections import Connections
-    from bulkhead.config.inventory import Inventory
+    from bulkhead.config.inventory import Inventory, _Select
     from bulkhead.operations.skeleton.operation import Operation
 
 
 @contextmanager
-def connected(command: str = "") -> Iterator[tuple[Inventory, Connections]]:
+def connected(command: str = "", *, select: _Select | None = None) -> Iterator[tuple[Inventory, Connections]]:
     from bulkhead.cluster.connections import cluster
 
-    with cluster() as (inventory, connections):
+    with cluster(select) as (inventory, connections):
         for name in inventory.with_own_database if command.startswith("db.") else ():
             print(
                 f"WARNING: {name} has its own DATABASE_URL. Bulkhead does not protect that database, and "
@@ -28,9 +28,11 @@ def connected(command: str = "") -> Iterator[tuple[Inventory, Connections]]:
 
 
 @contextmanager
-def session(name: str, yes: bool, dry_run: bool, kind: str = "") -> Iterator[tuple[Operation, Connections]]:
+def session(
+    name: str, yes: bool, dry_run: bool, kind: str = "", *, select: _Select | None = None
+) -> Iterator[tuple[Operation, Connections]]:
     """Yields the first two arguments of an operation's function."""
     from bulkhead.operations.skeleton.operation import Operation
 
-    with connected(name) as (inventory, connections):
+    with connected(name, select=select) as (inventory, connections):
         yield Operation(inventory, name, yes, dry_run, kind), connections

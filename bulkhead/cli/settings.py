@@ -6,32 +6,41 @@ from invoke.collection import Collection
 from invoke.context import Context
 
 from bulkhead.cli import project
+from bulkhead.cli._selection import ONE, one
 from bulkhead.cli.session import session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 
-@operation()
-def settings(_context: Context, json: bool = False) -> None:
+@operation(app=ONE)
+def settings(_context: Context, json: bool = False, app: str | None = None) -> None:
     """List the application's variables and origins, without secrets."""
     from bulkhead.operations.commands.deploy.variables import show
 
-    show(as_json=json)
+    show(as_json=json, select=one(app))
 
 
-@operation(optional_operand="file", file="A .env file, or the output of `heroku config`. Default: a pipe.")
-def _import(_context: Context, file: str | None = None, yes: bool = False, dry_run: bool = False) -> None:
+@operation(
+    optional_operand="file", file="A .env file, or the output of `heroku config`. Default: a pipe.", app=ONE
+)
+def _import(
+    _context: Context,
+    file: str | None = None,
+    yes: bool = False,
+    dry_run: bool = False,
+    app: str | None = None,
+) -> None:
     """Import the variables of an existing site."""
     from bulkhead.projects.variables._run import operate
 
-    operate(file, yes=yes, dry_run=dry_run)
+    operate(file, yes=yes, dry_run=dry_run, select=one(app))
 
 
-@operation(name="A name of application.secrets, or site_password.")
-def set_secret(_context: Context, name: str) -> None:
+@operation(name="A name of application.secrets, or site_password.", app=ONE)
+def set_secret(_context: Context, name: str, app: str | None = None) -> None:
     """Set one of the application's secrets, from a prompt or a pipe."""
     from bulkhead.projects.vault import set_secret as operate
 
-    operate(name)
+    operate(name, select=one(app))
 
 
 @operation()

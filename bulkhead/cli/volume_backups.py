@@ -5,7 +5,7 @@ from __future__ import annotations
 from invoke.context import Context
 
 from bulkhead.cli.session import session
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 
 @operation(

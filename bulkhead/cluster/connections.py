@@ -32,7 +32,7 @@ from bulkhead.cluster.ssh import (
     trust,
 )
 from bulkhead.cluster.ssh_settings import SshSettings, ssh_command, ssh_settings
-from bulkhead.config.inventory import Host, Inventory, load
+from bulkhead.config.inventory import Host, Inventory, _Select, load
 from bulkhead.errors import (
     CommandError,
     CutOffError,
@@ -339,9 +339,9 @@ class Connections:
 
 
 @contextlib.contextmanager
-def cluster() -> Iterator[tuple[Inventory, Connections]]:
+def cluster(select: _Select | None = None) -> Iterator[tuple[Inventory, Connections]]:
     """The inventory and the connections for one operation."""
-    inventory = load()
+    inventory = load(select)
     with Connections() as connections:
         yield inventory, connections
 

@@ -14,6 +14,7 @@ from rich.text import Text
 from bulkhead.cluster import ledger, lock
 from bulkhead.cluster.connections import Connections, cluster
 from bulkhead.cluster.etcd import Etcd, Store
+from bulkhead.config._command_line import CommandLine
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
@@ -118,20 +119,17 @@ def about(entry: Entry) -> str:
 
 def again(entries: Sequence[Entry]) -> str:
     """The command that finishes an interrupted operation."""
-    return screen.with_application(_again(entries), str(entries[0].get("application", "")))
-
-
-def _again(entries: Sequence[Entry]) -> str:
     first = entries[0]
+    command_line = CommandLine(str(first.get("application", "")))
     before = first.get("before")
     if before and not any(before.values()):
-        return "bulkhead deploy"  # the first release: a rollback is not possible
+        return command_line("deploy")  # the first release: a rollback is not possible
     if first["operation"] == "rollback" or any(entry["event"] == "rolling back" for entry in entries):
-        return "bulkhead rollback"
+        return command_line("rollback")
     if str(first["operation"]).startswith("drill "):
         return "bulkhead drill heal"
     if first["operation"] in ROLLOUTS:
-        return "bulkhead rollback   # or continue it: bulkhead deploy --resume"
+        return f"{command_line('rollback')}   # or continue it: {command_line('deploy', '--resume')}"
     if first["operation"] in ("patch", "recover") or first.get("restore", {}).get("recovers"):
         return str(first.get("command", "bulkhead recover"))
     if first["operation"] == RESTORE:
@@ -141,7 +139,7 @@ def _again(entries: Sequence[Entry]) -> str:
     options = (f" --release {release}" if release else "") + (f" {host}" if host else "")
     options += f" --pool {first['pool']}" if first.get("pool") else ""
     options += f" --tier {first['tier']}" if first.get("tier") else ""
-    return f"bulkhead {first['operation']}{options}"
+    return command_line.of(f"{first['operation']}{options}")
 
 
 def departures(operations: Sequence[Sequence[Entry]]) -> dict[str, str]:

@@ -301,7 +301,7 @@ def locked(
         lock: Lock | None = take(Etcd(inventory, connections), operation)
     except FailedError as error:
         if not if_possible:
-            raise _unavailable(error, operation, may_go_without) from None
+            raise _unavailable(error, inventory.command_line.of(operation), may_go_without) from None
         lock = None
     if lock is None:
         screen.console().print("etcd is not available, so this runs without the environment's lock.")
@@ -326,10 +326,10 @@ def locked(
             )
 
 
-def _unavailable(error: FailedError, operation: str, may_go_without: bool) -> Error:
+def _unavailable(error: FailedError, again: str, may_go_without: bool) -> Error:
     if not isinstance(error, SilentError):
         return error
-    command = f"bulkhead {operation} --without-lock 'REASON'"
+    command = f"{again} --without-lock 'REASON'"
     return RefusedError(
         f"Cannot take the environment's lock: {error.message}",
         hint="Repair etcd first: bulkhead status"

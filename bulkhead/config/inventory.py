@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from bulkhead.config import applications
+from bulkhead.config._command_line import CommandLine
 from bulkhead.config.ansible_values import first_template, in_clear, is_secret, resolved
 from bulkhead.config.defaults import beside, completed
 from bulkhead.config.derived_settings import has_own_database
@@ -111,6 +112,11 @@ class Inventory:
     @property
     def has_several(self) -> bool:
         return len(self.application_names) > 1
+
+    @property
+    def command_line(self) -> CommandLine:
+        """For hints. It names the selected application, if the cluster has several."""
+        return CommandLine(self.application_name if self.whole and self.has_several else "")
 
     @cached_property
     def per_application(self) -> list[Inventory]:
@@ -292,14 +298,16 @@ def store_of(inventory: Inventory | Host) -> Path:
     return project() / str(inventory.variables.get("release_store", DEFAULT_STORE))
 
 
-# Chooses the application that the current command works on (cli/selection.py).
-SELECT: ContextVar[Callable[[Inventory], Inventory]] = ContextVar("select", default=lambda whole: whole)
+# Narrows the inventory to the application that a command works on.
+_Select = Callable[[Inventory], Inventory]
+# A released name, for callers that cannot pass `select`. Bulkhead never sets it.
+SELECT: ContextVar[_Select] = ContextVar("select", default=lambda whole: whole)
 
 
-def load() -> Inventory:
+def load(select: _Select | None = None) -> Inventory:
     """Reads the inventory that ansible.cfg or ANSIBLE_INVENTORY names."""
     data = in_clear(kept(_run_ansible_inventory, FILES))
-    return SELECT.get()(from_data(data, sources=_shown_sources()))
+    return (select or SELECT.get())(from_data(data, sources=_shown_sources()))
 
 
 def load_environment(name: str) -> Inventory:

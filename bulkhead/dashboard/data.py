@@ -13,7 +13,7 @@ from bulkhead.cluster.monitors import Monitor, Request, Response
 from bulkhead.config.tiers import PROMETHEUS
 from bulkhead.dashboard.panels import SCRAPE_SECONDS, Page, Panel
 from bulkhead.errors import FailedError
-from bulkhead.terminal.screen import typed_again
+from bulkhead.terminal.streams import typed_again
 
 POINTS = 240  # in a line
 LINES = 8  # in a chart; more cannot be told apart

@@ -20,7 +20,7 @@ from bulkhead.dashboard.panels import pages_of
 from bulkhead.dashboard.server import Server
 from bulkhead.dashboard.source import Source
 from bulkhead.errors import SettingsError
-from bulkhead.terminal.screen import whole_number
+from bulkhead.terminal.tasks import whole_number
 
 
 def operate(*, port: str | None, no_browser: bool, export_to: str | None) -> None:

@@ -21,7 +21,7 @@ from bulkhead.dashboard.data import View
 from bulkhead.dashboard.panels import Page
 from bulkhead.dashboard.source import Source
 from bulkhead.errors import Error, SettingsError
-from bulkhead.terminal.screen import typed_again
+from bulkhead.terminal.streams import typed_again
 
 STATIC = Path(__file__).parent / "static"
 FILES = {

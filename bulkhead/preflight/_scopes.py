@@ -27,7 +27,7 @@ _IMPLICIT_READERS = frozenset(
 )
 
 
-class _Scopes:
+class Scopes:
     def __init__(self, source: Mapping[str, Any], templar: Templar, results: dict[Hashable, Any]) -> None:
         """`results` is shared with the other hosts."""
         self._source, self._templar, self._results = source, templar, results

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any
 
+from bulkhead.config._command_line import CommandLine
 from bulkhead.config.application import Application, parse
 from bulkhead.config.defaults import beside
 from bulkhead.config.environment import Volume
@@ -54,6 +55,11 @@ class Cluster:
     @property
     def application(self) -> Application | None:
         return self.parsed[0]
+
+    @property
+    def command_line(self) -> CommandLine:
+        has_several = self.whole or self.additional
+        return CommandLine(self.application.name if self.application and has_several else "")
 
     @cached_property
     def volumes(self) -> Mapping[int, Volume]:

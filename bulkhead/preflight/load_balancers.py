@@ -34,7 +34,7 @@ def _site(cluster: Cluster) -> Iterator[Problem]:
         hint = f"Put a plain name first: [{first[2:]}, '{first}']"
         yield Problem(cluster.where("public_names", names), message, first, hint)
     if (login := cluster.variable("site_login")) and not cluster.variable(site.LOGIN_VARIABLE):
-        hint = f"Run: bulkhead secrets.set {site.LOGIN_VARIABLE}"
+        hint = f"Run: {cluster.command_line('secrets.set', site.LOGIN_VARIABLE)}"
         yield Problem(cluster.where("site_login", login), "it has no password", site.LOGIN_VARIABLE, hint)
     if isinstance(page := cluster.variable("maintenance_page"), str):
         try:

@@ -66,10 +66,8 @@ def _missing(cluster: Cluster) -> list[Problem]:
         return []
     names, hints = ", ".join(missing), []
     if supplied:
-        app = f" --app {suffix[1:]}" if suffix else ""
-        hints.append(
-            f"Run `bulkhead secrets.set {supplied[0]}{app}`, or `bulkhead settings.import FILE{app}`."
-        )
+        one = cluster.command_line("secrets.set", supplied[0])
+        hints.append(f"Run `{one}`, or `{cluster.command_line('settings.import', 'FILE')}`.")
     if len(missing) > len(supplied):
         hints.append(MAKE_SECRETS)
     return [Problem(_PLACE, f"these secrets have no value: {names}", names, " ".join(hints))]

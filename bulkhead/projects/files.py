@@ -15,7 +15,7 @@ from bulkhead.config.inventory import load
 from bulkhead.config.places import FILES, VAULT_PASSWORD, ansible_environment, project
 from bulkhead.config.private_file import replace_private
 from bulkhead.errors import SettingsError
-from bulkhead.terminal import screen
+from bulkhead.terminal import streams
 
 PROJECT_FILE = f"""\
 # Other versions of Bulkhead refuse to work here.
@@ -112,10 +112,10 @@ def make_secrets(file: str | None, *, rotate: bool = False, revoke: bool = False
     options = {"--vault": not in_lab, "--rotate": rotate, "--revoke": revoke}
     code = main([*(name for name, enabled in options.items() if enabled), f"--output={path}"])
     if code == 0 and (rotate or revoke):
-        print(screen.typed_again("Apply it: bulkhead converge"))
+        print(streams.typed_again("Apply it: bulkhead converge"))
         if not revoke:
             print(
-                screen.typed_again(
+                streams.typed_again(
                     "When your monitoring has its new logins, revoke the old ones: bulkhead secrets --revoke"
                 )
             )

@@ -15,13 +15,14 @@ from pathlib import Path
 from bulkhead.config import inventory, site
 from bulkhead.config.ansible_values import Verbatim, first_template
 from bulkhead.config.applications import vault_name
+from bulkhead.config.inventory import _Select
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets import APPLICATION_SECRETS
 from bulkhead.config.secrets_file import SecretsFile
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.application.service_environment import fits
 from bulkhead.projects.files import secrets_path
-from bulkhead.terminal import screen
+from bulkhead.terminal import screen, streams
 
 
 def opened() -> SecretsFile:
@@ -31,14 +32,14 @@ def opened() -> SecretsFile:
     return file
 
 
-def set_secret(name: str) -> None:
+def set_secret(name: str, *, select: _Select | None = None) -> None:
     name, equals, _ = name.partition("=")
     if equals:
         raise SettingsError(
             "A value on the command line stays in your shell's history.",
             hint=f"Run: bulkhead secrets.set {name}",
         )
-    own = inventory.load()
+    own = inventory.load(select)
     if name != site.LOGIN_VARIABLE and name not in (names := own.application.get("secrets") or ()):
         raise SettingsError(
             f"{name} is not in application.secrets ({listed(names)}).",
@@ -68,8 +69,8 @@ def set_secret(name: str) -> None:
     if name == site.LOGIN_VARIABLE:
         change = {vault_name(name, own.suffix): value}
     file.completed(file.values | change, vault=False).save()
-    command = "converge" if name == site.LOGIN_VARIABLE else "deploy"
-    print(screen.typed_again(f"Set {name} in {file.path}. To apply it, run: bulkhead {command}"))
+    command = "bulkhead converge" if name == site.LOGIN_VARIABLE else own.command_line("deploy")
+    print(streams.typed_again(f"Set {name} in {file.path}. To apply it, run: {command}"))
 
 
 def edit() -> None:

@@ -9,22 +9,23 @@ from bulkhead.cluster.connections import cluster
 from bulkhead.terminal import screen
 
 if TYPE_CHECKING:
+    from bulkhead.config.inventory import _Select
     from bulkhead.status.view import View
 
 
-def see() -> View:
+def see(select: _Select | None = None) -> View:
     """The current state of the cluster."""
     # Not above, because others import single modules of this package.
     from bulkhead.status.facts import gather
     from bulkhead.status.view import view
 
-    with cluster() as (inventory, connections):
+    with cluster(select) as (inventory, connections):
         return view(inventory, gather(inventory, connections))
 
 
-def run(*, as_json: bool = False) -> int:
+def run(*, as_json: bool = False, select: _Select | None = None) -> int:
     """Shows the cluster; returns the exit code for its health (docs/operations.md)."""
-    report = see()
+    report = see(select)
     if as_json:
         print(json.dumps(report.data(), indent=2))
     else:

@@ -55,7 +55,10 @@ def missed_deploys(judge: Judge) -> None:
             state = f"needs a converge, because {listed(behind['changed'])} changed"
             hint = judge.converge("site")
         elif behind["error"]:
-            state, hint = f"cannot catch up: {behind['error']}", f"bulkhead deploy {behind['release']}"
+            state, hint = (
+                f"cannot catch up: {behind['error']}",
+                judge.command_line("deploy", behind["release"]),
+            )
         message = f"{host} missed the deploy of {behind['release']}. It is out of service, and {state}"
         judge.report(Code.deploy_missed, host, message, hint)
         judge.behind.add(host)
@@ -81,15 +84,18 @@ def releases(judge: Judge) -> tuple[Releases, ...]:
         rows.append(Releases(node.host, release_state.current, release_state.running, not behind))
     current = {row.current for row in rows if row.host not in judge.behind}
     if current == {None}:
-        judge.report(Code.release_missing, judge.environment, "no release is deployed", "bulkhead deploy")
+        judge.report(
+            Code.release_missing, judge.environment, "no release is deployed", judge.command_line("deploy")
+        )
     elif len(current) > 1 and operations.open_rollout(judge) is None:
         hosts = "; ".join(
             f"{release or 'none'} on {', '.join(row.host for row in rows if row.current == release)}"
             for release in sorted(current, key=str)
         )
-        hint = "bulkhead rollback   # or choose a release for all: bulkhead releases"
+        rollback, releases = judge.command_line("rollback"), judge.command_line("releases")
+        hint = f"{rollback}   # or choose a release for all: {releases}"
         if len(live := current - {None}) == 1:  # the others are new or rebuilt
-            hint = f"bulkhead deploy {live.pop()}"
+            hint = judge.command_line("deploy", live.pop())
         judge.report(Code.release_mismatch, judge.environment, f"hosts run different releases: {hosts}", hint)
     return tuple(rows)
 

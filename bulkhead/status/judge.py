@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from bulkhead.cluster.connections import ssh_command
+from bulkhead.config._command_line import CommandLine
 from bulkhead.config.applications import qualified
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
@@ -150,6 +151,10 @@ class Judge:
         return any(self.busy(node) or part in node.late for node in self.nodes(group))
 
     # --- hints ---
+
+    @property
+    def command_line(self) -> CommandLine:
+        return CommandLine(self.application if self.inventory.has_several else "")
 
     def on(self, host: str, command: str) -> str:
         return f"{ssh_command(self.inventory.host(host))} {command}"

@@ -64,7 +64,7 @@ def check(judge: Judge) -> tuple[MemoryUse, ...]:
     if outside := [row for row in rows if row.outside_ceiling and not judge.facts.nodes[row.host].outdated]:
         hosts, names = _hosts_and_names(outside)
         message = f"the old memory limits of {names} apply on {listed(hosts)} until a new release or a reboot"
-        judge.report(Code.memory_ceiling_pending, hosts, message, "bulkhead deploy")
+        judge.report(Code.memory_ceiling_pending, hosts, message, judge.command_line("deploy"))
     return rows
 
 

@@ -133,7 +133,7 @@ def _recovery_hint(judge: Judge, pool: Pool, lb: str) -> str:
 def _hint(judge: Judge, server: Server, pools: list[str]) -> str:
     only = pools[0] if len(pools) == 1 else None
     if any(map(_is_drained, server.states.values())):
-        return f"bulkhead undrain {server.name}" + (f" --pool {only}" if only else "")
+        return judge.command_line("undrain", server.name, *(("--pool", only) if only else ()))
     missing = [lb for lb, state in server.states.items() if state == "missing"]
     if missing:
         return judge.converge("load_balancers", missing[0])

@@ -31,7 +31,6 @@ from bulkhead.status.tiers.catalog import CATALOG, INTERNAL
 from bulkhead.status.tiers.databases import backups, fencing, members
 from bulkhead.status.tiers.load_balancers import acme, addresses
 from bulkhead.status.tiers.workers import background, consumers
-from bulkhead.terminal.screen import with_application
 
 HEALTHY, DEGRADED, OUTAGE = 0, 5, 6
 # Fields of View, and codes of findings, that concern one application.
@@ -143,9 +142,7 @@ def _named(findings: Mapping[str, tuple[Finding, ...]]) -> tuple[Finding, ...]:
     for name, own in findings.items():
         for finding in own:
             if APPLICATION_CODES.fullmatch(finding.code):
-                finding = replace(
-                    finding, what=f"{name}: {finding.what}", hint=with_application(finding.hint, name)
-                )
+                finding = replace(finding, what=f"{name}: {finding.what}")
             merged.setdefault((finding.code, finding.what), finding)
     return tuple(sorted(merged.values(), key=lambda finding: finding.rank))
 

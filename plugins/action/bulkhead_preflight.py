@@ -34,7 +34,7 @@ from bulkhead.config.secrets import NAMES as SECRET_NAMES
 from bulkhead.config.tiers import TIERS
 from bulkhead.node.probes.converged import digest
 from bulkhead.preflight import play_inputs
-from bulkhead.preflight._scopes import _Scopes
+from bulkhead.preflight._scopes import Scopes
 from bulkhead.preflight.applications import entries
 from bulkhead.preflight.check import check
 from bulkhead.preflight.cluster import Cluster
@@ -189,7 +189,7 @@ class _Evaluator:
         self.hostvars = hostvars
         self.templar = templar
         self.application = application
-        self.scopes: dict[str, _Scopes] = {}
+        self.scopes: dict[str, Scopes] = {}
         self.results: dict[Hashable, Any] = {}
         self.variables: dict[str, dict[str, Any]] = {}
         self.hosts: dict[str, dict[str, Any]] = {}
@@ -211,7 +211,7 @@ class _Evaluator:
         if host not in self.variables:
             # As a task on the host sees them. `hostvars[host]` lacks hostvars, which some templates use.
             self.variables[host] = {**self.hostvars.raw_get(host), "hostvars": self.hostvars}
-            self.scopes[host] = _Scopes(self.variables[host], self.templar, self.results)
+            self.scopes[host] = Scopes(self.variables[host], self.templar, self.results)
         variables = self.variables[host]
         for name in sorted({*names} - values.keys()):
             if name in variables and (host, name) not in self.broken:

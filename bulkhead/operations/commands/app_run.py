@@ -8,13 +8,13 @@ import sys
 
 from bulkhead.cluster.connections import Connections, cluster
 from bulkhead.cluster.interactive import session
-from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.inventory import Host, Inventory, _Select
 from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.manifest import PROGRAM
 from bulkhead.operations.tiers.application.facts import application_hosts, first_in_service
 
 
-def operate(command: str, name: str | None = None) -> int:
+def operate(command: str, name: str | None = None, *, select: _Select | None = None) -> int:
     """Returns the command's exit code. `name`: the host; by default the first that is in service."""
     try:
         arguments = shlex.split(command)
@@ -22,7 +22,7 @@ def operate(command: str, name: str | None = None) -> int:
         raise SettingsError(
             f"The command has an unclosed quote ({error}).", hint="Add the missing quote."
         ) from None
-    with cluster() as (inventory, connections):
+    with cluster(select) as (inventory, connections):
         host = _host(inventory, connections, name)
     return session(host, f"sudo {PROGRAM.of(host.suffix).command('run', *arguments)}")
 

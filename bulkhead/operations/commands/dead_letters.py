@@ -18,7 +18,7 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FailedError, SettingsError
 from bulkhead.operations.skeleton.operation import Operation, print_line
 from bulkhead.status.widgets import columns
-from bulkhead.terminal import screen
+from bulkhead.terminal import screen, tasks
 from bulkhead.terminal.text import printable
 
 DEFAULT_LIMIT = 5000
@@ -44,7 +44,7 @@ class Selection:
             raise SettingsError(
                 "--id, --task and --queue take no empty value.", hint=f"List the values: {LIST}"
             )
-        count = screen.whole_number("--limit", limit, most=MAX_LIMIT, example=20_000)
+        count = tasks.whole_number("--limit", limit, most=MAX_LIMIT, example=20_000)
         return cls(prefixes, task, queue, count or DEFAULT_LIMIT)
 
     def require_scope(self, everything: bool) -> Selection:
@@ -82,7 +82,7 @@ def show(inventory: Inventory, connections: Connections, selection: Selection, *
     print_line(f"\nThe last {SHOWN}; --json has all, with their arguments:" if len(letters) > SHOWN else "")
     screen.console().print(table)
     print_line("\nThe workers' logs: bulkhead logs --since 14d --grep ID")
-    print_line(f"Once the cause is fixed: {LIST}.retry --task TASK")
+    print_line(f"Once the cause is fixed: {inventory.command_line('dead-letters.retry', '--task', 'TASK')}")
 
 
 def change(operation: Operation, connections: Connections, action: str, selection: Selection) -> None:
@@ -104,7 +104,7 @@ def change(operation: Operation, connections: Connections, action: str, selectio
                 reasons = [f"{count} stay: {printable(reason)}." for reason, count in outcome.kept.items()]
                 raise FailedError(
                     " ".join(reasons) or "Another client is reading the others, or has removed them.",
-                    hint=f"List the remaining ones: {LIST}",
+                    hint=f"List the remaining ones: {operation.inventory.command_line('dead-letters')}",
                 )
 
 

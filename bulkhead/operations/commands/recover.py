@@ -223,18 +223,19 @@ class Recovery:
             self._say(f"Release {listed(sorted(map(str, running)))} is already live.")
             return
         if inventory.suffix and live is None:  # its database is empty
-            self._say(
-                f"It had no release at that time. Run: bulkhead deploy --app {inventory.application_name}"
-            )
+            self._say(f"It had no release at that time. Run: {inventory.command_line('deploy')}")
             return
         release = _release(inventory, connections, self._operation, live, revision)
         if running == {None} and not inventory.suffix and inventory.hosts("load_balancers"):
             # New load balancers start one at a time, so the first has all addresses. No client notices.
-            home = Operation(inventory, "lb.failback", yes=True)
+            home = Operation(inventory.cluster, "lb.failback", yes=True)
             failover.operate(home, connections, move.home, drain_deadline="5")
         options = {"bake": 0, "no_migrate": True, "max_failed": len(self._unreachable)}
         deploy.operate(inventory, connections, DeployRequest("deploy", release, options=options, yes=True))
-        self._say("No migration ran. To deploy the current source and its migrations, run: bulkhead deploy")
+        self._say(
+            "No migration ran. To deploy the current source and its migrations, run: "
+            + inventory.command_line("deploy")
+        )
 
 
 def _has_lost_etcd(disks: Mapping[str, stored.Stored]) -> bool:
@@ -269,7 +270,7 @@ def _release(
         raise FailedError(
             error.message,
             hint=f"{error.hint}\n  Or add --revision with another commit, tag or branch."
-            "\n  Or deploy the source as it is: bulkhead deploy --no-migrate",
+            f"\n  Or deploy the source as it is: {inventory.command_line('deploy', '--no-migrate')}",
         ) from None
     if not wanted:
         say("Using the application's source as it is now. It may expect migrations that the database lacks.")

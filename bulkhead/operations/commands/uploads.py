@@ -77,7 +77,8 @@ def _move_volume(operation: Operation, connections: Connections) -> None:
     if host is None:
         raise RefusedError(
             f"No application server in {GROUP} has the directory {source}.",
-            hint="To import files from this machine, run: bulkhead uploads.import DIRECTORY",
+            hint="To import files from this machine, run: "
+            + operation.inventory.command_line("uploads.import", "DIRECTORY"),
         )
     if not connections.run(host, f"test -e {IMPORTED}.done", check=False).code:
         # Another copy would bring back the files that users have deleted since.
@@ -86,7 +87,8 @@ def _move_volume(operation: Operation, connections: Connections) -> None:
     if (trial := RELEASE.run(connections, host, "run", *TRY_STORAGE, check=False)).code:
         raise RefusedError(
             f"The live release cannot use the object store: {last_line(trial.stderr)}",
-            hint=f"Run `bulkhead deploy` first, while the inventory still has the volume. {GUIDE}",
+            hint=f"Run `{operation.inventory.command_line('deploy')}` first, "
+            f"while the inventory still has the volume. {GUIDE}",
         )
     playbooks.check()
     operation.say(

@@ -34,7 +34,7 @@ class Operation:
     @property
     def command(self) -> str:
         """The command that runs it again."""
-        return f"bulkhead {self.name}"
+        return self.inventory.command_line.of(self.name)
 
     def locked(
         self,

@@ -13,6 +13,7 @@ from typing import Any
 import yaml
 
 from bulkhead.config import ceiling, places, secrets, uploads
+from bulkhead.config._command_line import CommandLine
 from bulkhead.config.applications import MAX_SLOT, VARIABLE, descriptions
 from bulkhead.config.inventory import Inventory, load
 from bulkhead.config.problem import listed
@@ -87,9 +88,9 @@ def operate(
         error.hint = f"Correct the entry of {name}, or delete it. Then run: bulkhead check"
         raise
     print(f"\nPoint DNS for {listed(public_names)} at {listed(before.public_addresses)}. Then run:")
-    print("  bulkhead converge", f"  bulkhead deploy --app {name}", sep="\n")
+    print("  bulkhead converge", f"  {CommandLine(name)('deploy')}", sep="\n")
     if is_copy:
-        print(f"  bulkhead db.copy --app {name} --from {where}")
+        print(f"  {CommandLine(name)('db.copy', '--from', where)}")
     if not any(host.variables.get("acme_enabled") for host in before.hosts("load_balancers")):
         print(f"ACME is off, so give {listed(public_names)} a certificate (docs/certificates.md).")
     if not before.has_several:

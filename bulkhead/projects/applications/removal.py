@@ -10,6 +10,7 @@ from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
 from bulkhead.config import applications, uploads
+from bulkhead.config._command_line import CommandLine
 from bulkhead.config.applications import VARIABLE
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
@@ -65,7 +66,7 @@ def _file_of(inventory: Inventory, name: str) -> Path:
     if name == inventory.application_name:
         raise SettingsError(
             f"{name} is the first application, which cannot be removed.",
-            hint=f"To close its site, run: bulkhead maintenance.on --app {name}",
+            hint=f"To close its site, run: {CommandLine(name)('maintenance.on')}",
         )
     if name not in applications.names(inventory.variables, removed=True):
         inventory.for_application(name)  # reports an unknown name

@@ -14,21 +14,22 @@ import yaml
 
 from bulkhead.config import applications, inventory
 from bulkhead.config.ansible_values import Verbatim, first_template
+from bulkhead.config.inventory import _Select
 from bulkhead.config.places import project
 from bulkhead.config.secrets import APPLICATION_SECRETS
 from bulkhead.errors import SettingsError
 from bulkhead.projects import vault
 from bulkhead.projects.applications.yaml_file import YamlFile, defining
 from bulkhead.projects.variables import _plan, _read
-from bulkhead.terminal import screen
+from bulkhead.terminal import screen, streams
 
 _MAX_BYTES = 10_000_000
 _WIDTH = 100
 
 
-def operate(source: str | None, *, yes: bool, dry_run: bool) -> None:
+def operate(source: str | None, *, yes: bool, dry_run: bool, select: _Select | None = None) -> None:
     variables = _read.variables(_content(source), source or "The input")
-    own, secrets = inventory.load(), vault.opened()
+    own, secrets = inventory.load(select), vault.opened()
     plan = _plan.decide(variables, own.application, own.variables.get("application_environment") or ())
     path = (applications.VARIABLE, own.application_name, "application") if own.suffix else ("application",)
     file = defining(path[0])
@@ -48,8 +49,9 @@ def operate(source: str | None, *, yes: bool, dry_run: bool) -> None:
     edited.save()  # first: values without their names do no harm
     file.write_bytes(description.encode())
     print(
-        screen.typed_again(
-            "Imported. To review the result, run: bulkhead settings. To apply it: bulkhead deploy"
+        streams.typed_again(
+            f"Imported. To review the result, run: {own.command_line('settings')}. "
+            f"To apply it: {own.command_line('deploy')}"
         )
     )
 

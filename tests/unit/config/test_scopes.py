@@ -7,13 +7,13 @@ from ansible.errors import AnsibleError
 from ansible.template import Templar, trust_as_template
 
 from bulkhead.config.places import FILES
-from bulkhead.preflight._scopes import _IMPLICIT_READERS, _Scopes
+from bulkhead.preflight._scopes import _IMPLICIT_READERS, Scopes
 
 
 def hosts(**templates):
     """The names of `templates` that the shared group_vars have count as Bulkhead's own."""
     source, results = {name: trust_as_template(text) for name, text in templates.items()}, {}
-    return [_Scopes({**source, "inventory_hostname": host}, Templar(), results) for host in ("one", "two")]
+    return [Scopes({**source, "inventory_hostname": host}, Templar(), results) for host in ("one", "two")]
 
 
 @pytest.mark.parametrize(

@@ -1,12 +1,16 @@
 """Several applications: the overlay, `--app`, status, the ledger, and what hosts reserve."""
 
+import re
 from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
 import yaml
 from cluster_fakes import facts, gone, inventory
+from invoke.context import Context
+from invoke.exceptions import Exit
 
+from bulkhead.cli import namespace
 from bulkhead.cli.arguments import normalized
 from bulkhead.cli.selection import select
 from bulkhead.cluster import history
@@ -26,8 +30,10 @@ from bulkhead.preflight.applications import name_problem
 from bulkhead.projects.applications.yaml_file import YamlFile
 from bulkhead.status.facts import gather
 from bulkhead.status.view import view
-from bulkhead.terminal import screen
+from bulkhead.terminal import released, screen
 
+# Their options are checked before the inventory is read.
+UNSELECTED = ("db.import", "dead-letters", "secrets.set", "settings.import")
 DESCRIPTION = {"source": ".", "wsgi": "site.wsgi:application"}
 BLOG = {
     "slot": 2,
@@ -48,7 +54,7 @@ def cluster(blog=BLOG, **variables):
 
 @pytest.fixture(autouse=True)
 def _restore_the_selection(monkeypatch):
-    monkeypatch.setattr(screen, "_application", "")
+    monkeypatch.setattr(released, "_application", "")
 
 
 def test_ansible_overlays_the_same_variables():
@@ -86,8 +92,36 @@ def test_applications_divide_the_memory(blog, limits):
     ] == limits
 
 
-@pytest.mark.parametrize("command", screen.OF_ONE_APPLICATION)
-def test_command_never_guesses(command):
+@pytest.mark.parametrize("command", released.OF_ONE_APPLICATION)
+def test_command_never_guesses(command, monkeypatch):
+    monkeypatch.setattr("bulkhead.config.inventory.kept", lambda *_: {})
+    monkeypatch.setattr("bulkhead.config.inventory.from_data", lambda *_, **__: cluster())
+    monkeypatch.setattr("bulkhead.projects.variables._run._content", lambda _: b"A=1")
+    task = namespace[command]
+    options = {"all": True} if command.startswith("dead-letters.") else {}
+    with pytest.raises(Exit, match="shop, blog"):
+        task(Context(), *["operand" for _ in task.positional], **options)
+
+
+def test_hints_for_one_application_are_not_plain_text():
+    """They would lack --app. Exempt: code that has no inventory, or that works on the whole cluster."""
+    exempt = r"(node|cli|config|projects/(inspection|new))/|.*/(restore/run|hosts/run|brokers/service)\.py"
+    commands = "|".join(re.escape(name) for name in released.OF_ONE_APPLICATION if name not in UNSELECTED)
+    for file in (FILES / "bulkhead").rglob("*.py"):
+        if not re.match(exempt, str(file.relative_to(FILES / "bulkhead"))):
+            code = re.sub(r'(?s)""".*?"""|  # [^\n]*', "", file.read_text())
+            assert not re.findall(rf"bulkhead ({commands})(?![.-]?\w)", code), file
+
+
+def test_operation_is_repeated_for_its_application():
+    blog = cluster().for_application("blog")
+    assert Operation(blog, "deploy --resume").command == "bulkhead deploy --app blog --resume"
+    assert Operation(cluster(), "drain one").command == "bulkhead drain one"
+    assert blog.command_line.of("--environment test db.copy").endswith("test db.copy --app blog")
+
+
+def test_released_selection_still_works():
+    command = "deploy"
     with pytest.raises(SettingsError, match="shop, blog"):
         select(command, None, cluster())
     assert select(command, "blog", cluster()).application_name == "blog"
@@ -132,7 +166,7 @@ def test_app_option_may_precede_the_command():
     ],
 )
 def test_hints_name_the_application(hint, expected):
-    assert screen.with_application(hint, "blog") == expected
+    assert released.with_application(hint, "blog") == expected
 
 
 def test_deploy_of_another_application_does_not_close_an_interrupted_one():

@@ -21,7 +21,7 @@ from bulkhead.cli.program import Bulkhead, with_one_operand
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import FILES
 from bulkhead.operations.commands.converge.run import unknown_in_limit
-from bulkhead.terminal import screen
+from bulkhead.terminal import screen, streams, tasks
 
 
 def test_command_names() -> None:
@@ -218,11 +218,11 @@ def test_environment_is_selected_by_name(project: Path) -> None:
 
 
 def test_printed_commands_name_the_environment(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(screen, "_environment", None)
+    monkeypatch.setattr(streams, "_environment", None)
     text = "Go back: `bulkhead rollback`. Look: bulkhead lb.invariants. A bulkhead. bulkhead lab.up"
-    assert screen.typed_again(text) == text
+    assert streams.typed_again(text) == text
     choose("mine", ["status"])
-    assert screen.typed_again(text) == (
+    assert streams.typed_again(text) == (
         "Go back: `bulkhead --environment mine rollback`. Look: bulkhead --environment mine lb.invariants. "
         "A bulkhead. bulkhead lab.up"
     )
@@ -238,14 +238,14 @@ def test_default_environment_never_applies_to_the_lab(project: Path, monkeypatch
         monkeypatch.setattr(os, "environ", {"BULKHEAD_PROJECT": str(project), **variables})
         return choose(None, commands)
 
-    monkeypatch.setattr(screen, "_environment", None)
+    monkeypatch.setattr(streams, "_environment", None)
     monkeypatch.setattr("bulkhead.config.places.INSTALLED", True)
     assert chosen("status") == "lab"
     (project / "bulkhead.toml").write_text('environment = "mine"')
     assert chosen("status") == "mine"
     assert chosen("status", ANSIBLE_INVENTORY="theirs") is None
     assert chosen("status", BULKHEAD_ENVIRONMENT="lab") == chosen("lab.up", "deploy") == "lab"
-    assert screen.typed_again("bulkhead deploy") == "bulkhead --environment lab deploy"
+    assert streams.typed_again("bulkhead deploy") == "bulkhead --environment lab deploy"
 
 
 def test_unknown_environment_lists_the_known_ones(project: Path) -> None:
@@ -284,7 +284,7 @@ def test_a_project_pins_its_version(pin: str, message: str | None, project: Path
 )
 def test_optional_operand_is_detected(command_line: str, expected: bool) -> None:
     task = command_line.split()[0].rpartition(".")[2]
-    assert screen.has_operand(["fab", *command_line.split()], task) is expected
+    assert tasks.has_operand(["fab", *command_line.split()], task) is expected
 
 
 def exit_of(outcome: BaseException | int | None) -> tuple[int, str]:
@@ -296,7 +296,7 @@ def exit_of(outcome: BaseException | int | None) -> tuple[int, str]:
             raise outcome
         return outcome
 
-    command = screen.operation()(task)
+    command = tasks.operation()(task)
     try:
         command.body(None)
     except Exit as end:
@@ -336,7 +336,7 @@ import pathlib, sys
 from invoke.exceptions import Exit
 from bulkhead.terminal import live, screen
 
-@screen.operation()
+@tasks.operation()
 def task(_context):
     with live.View(["app1"]) as view:
         for number in range(2000):

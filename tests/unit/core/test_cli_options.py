@@ -15,7 +15,7 @@ from bulkhead.cli import namespace, options
 from bulkhead.cli.help import EXAMPLES
 from bulkhead.cli.program import Bulkhead
 from bulkhead.config.places import FILES
-from bulkhead.terminal.screen import Task
+from bulkhead.terminal.tasks import Task
 
 Calls = list[tuple[str, dict[str, Any]]]
 Run = Callable[[str], tuple[object, Calls]]

@@ -9,7 +9,7 @@ import pytest
 PROGRAM = """
 import os, sys, time
 from invoke import Collection, Program
-from bulkhead.terminal.screen import operation
+from bulkhead.terminal.tasks import operation
 
 @operation()
 def work(_context):

@@ -115,5 +115,5 @@ class ImportCluster(Remote):
         error_type = RefusedError if result.code == REFUSED else FailedError
         raise error_type(
             f"{host.name}: {last_line(result.stderr)}.",
-            hint="See the import's progress: bulkhead db.import",
+            hint=f"See the import's progress: {self._inventory.command_line('db.import')}",
         )

@@ -20,7 +20,6 @@ from bulkhead.operations.commands.database_import.state import (
     ABSENT,
     BETWEEN,
     COPIED,
-    SEE,
     SWITCHED,
     Import,
     copied,
@@ -88,7 +87,7 @@ def operate(operation: Operation, connections: Connections, request: ImportReque
 def begin(run: Import, source: Source, *, replicates_back: bool) -> None:
     """Copies the source. A second run resumes the copy, and adds new tables."""
     if run.stage not in (ABSENT, COPIED):
-        raise RefusedError(f"{run.where} has already been imported.", hint=SEE)
+        raise RefusedError(f"{run.where} has already been imported.", hint=run.see_progress)
     target = run.cluster.target()
     checks.require(checks.problems(run.facts, target, source, replicates_back=replicates_back))
     old, new = run.source, run.facts["cluster"]
@@ -131,7 +130,9 @@ def follow(run: Import) -> Mapping[str, Any]:
                 return progress
             time.sleep(min(PROGRESS_POLL_SECONDS, 1 + seconds))  # between polls
     except KeyboardInterrupt:
-        raise CancelledError("Stopped watching (Ctrl-C). The cluster continues copying.", hint=SEE) from None
+        raise CancelledError(
+            "Stopped watching (Ctrl-C). The cluster continues copying.", hint=run.see_progress
+        ) from None
 
 
 def time_left(seen: Mapping[str, Any], done: int, seconds: float) -> str:

@@ -23,7 +23,7 @@ COPIED = "copied"  # or still being copied: the source is live
 BETWEEN = "between"  # a cutover or rollback was interrupted: both sides are read-only
 SWITCHED = "switched"  # the cluster is live
 
-SEE = "See the import's progress: bulkhead db.import"
+SEE = "See the import's progress: bulkhead db.import"  # a released name
 
 
 def stage_of(facts: Mapping[str, Any]) -> str:
@@ -48,6 +48,13 @@ class Import:
     facts: Mapping[str, Any]
     stage: str
 
+    def command(self, *arguments: str) -> str:
+        return self.operation.inventory.command_line("db.import", *arguments)
+
+    @property
+    def see_progress(self) -> str:
+        return f"See the import's progress: {self.command()}"
+
     @property
     def source(self) -> Mapping[str, Any]:
         """Facts of the source. Raises RefusedError if it does not respond."""
@@ -57,7 +64,7 @@ class Import:
                 f"{self.where} does not respond: {reason}."
                 if reason
                 else "The start of the import was interrupted.",
-                hint=SEE if reason else f"Run it again: bulkhead db.import {EXAMPLE}",
+                hint=self.see_progress if reason else f"Run it again: {self.command(EXAMPLE)}",
             )
         facts: Mapping[str, Any] = self.facts["source"]
         return facts
@@ -88,18 +95,18 @@ class Import:
 
     def show(self) -> None:
         if self.stage == ABSENT:
-            raise SettingsError("No import is running.", hint=f"To start one: bulkhead db.import {EXAMPLE}")
+            raise SettingsError("No import is running.", hint=f"To start one: {self.command(EXAMPLE)}")
         if self.stage == BETWEEN:
             self.say(f"A cutover or rollback was interrupted: {self.where} and the cluster accept no writes.")
-            self.say("  Cut over to the cluster: bulkhead db.import --switch")
-            self.say("  Roll back to the source: bulkhead db.import --back")
+            self.say(f"  Cut over to the cluster: {self.command('--switch')}")
+            self.say(f"  Roll back to the source: {self.command('--back')}")
             return
         if self.stage == SWITCHED:
             self.say(f"The cluster has taken over from {self.where}.")
             if self.facts["source"] is None:
                 self.say(f"The old database does not respond: {self.facts['unreachable']}")
             elif self.facts["source"]["slots"][FORWARD]:
-                self.say("The cutover's last step was interrupted. Complete it: bulkhead db.import --switch")
+                self.say(f"The cutover's last step was interrupted. Complete it: {self.command('--switch')}")
         else:
             assert self.source
             progress = self.cluster.ask("progress")
@@ -130,12 +137,12 @@ class Import:
     def show_next(self) -> None:
         if self.stage == SWITCHED:
             if self.replicates_back:
-                self.say("  Roll back to the old database, with all changes: bulkhead db.import --back")
-            self.say("  Finish the import, which rules out a rollback:   bulkhead db.import --finish")
+                self.say(f"  Roll back to the old database, with all changes: {self.command('--back')}")
+            self.say(f"  Finish the import, which rules out a rollback:   {self.command('--finish')}")
         else:
-            self.say("  Measure how long writers will wait: bulkhead db.import --rehearse")
-            self.say("  Cut over to the cluster:            bulkhead db.import --switch")
-            self.say("  Cancel the import:                  bulkhead db.import --finish")
+            self.say(f"  Measure how long writers will wait: {self.command('--rehearse')}")
+            self.say(f"  Cut over to the cluster:            {self.command('--switch')}")
+            self.say(f"  Cancel the import:                  {self.command('--finish')}")
 
 
 def copied(seen: Mapping[str, Any]) -> str:

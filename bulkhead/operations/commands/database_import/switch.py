@@ -13,7 +13,6 @@ from bulkhead.operations.commands.database_import.state import (
     ABSENT,
     BETWEEN,
     COPIED,
-    SEE,
     SWITCHED,
     Import,
     copied,
@@ -85,12 +84,12 @@ def back(run: Import) -> None:
         _reopen(run)
         return
     if run.stage != SWITCHED:
-        raise RefusedError("There has been no cutover to roll back.", hint=SEE)
+        raise RefusedError("There has been no cutover to roll back.", hint=run.see_progress)
     old = run.source
     if not run.replicates_back:
         raise RefusedError(
             f"{run.where} does not replicate from the cluster, so it lacks all changes since the cutover.",
-            hint=SEE,
+            hint=run.see_progress,
         )
     run.say(f"This rolls back to {run.where}, which has every change. Writers wait until it is done.")
     run.say("  Then the cluster's database is read-only, so your application has to connect to the old one.")
@@ -105,7 +104,7 @@ def back(run: Import) -> None:
         run.say(f"Rolled back to {run.where}. Writers waited for {pause(times)}.")
         run.cluster.change(actions, "settle", settled="back", way_back=can_replicate)
     if not can_replicate:
-        run.say("Replication cannot resume from this version. Start again after: bulkhead db.import --finish")
+        run.say(f"Replication cannot resume from this version. Start again after: {run.command('--finish')}")
         return
     run.at(COPIED).show_next()
 
@@ -131,12 +130,13 @@ def _require_copied(run: Import) -> Mapping[str, Any]:
     """The copy's progress. Raises RefusedError unless every row is copied."""
     if run.stage != COPIED:
         raise RefusedError(
-            "No import is running." if run.stage == ABSENT else "The cutover is already complete.", hint=SEE
+            "No import is running." if run.stage == ABSENT else "The cutover is already complete.",
+            hint=run.see_progress,
         )
     assert run.source
     progress: Mapping[str, Any] = run.cluster.ask("progress")
     if progress["ready"] < progress["tables"]:
-        raise RefusedError(f"The copy is not complete: {copied(progress)}.", hint=SEE)
+        raise RefusedError(f"The copy is not complete: {copied(progress)}.", hint=run.see_progress)
     return progress
 
 
@@ -156,7 +156,7 @@ def _compare(run: Import) -> None:
         raise RefusedError(
             f"The cluster's copy differs from {run.where}:{lines}",
             hint="Something else has written to the cluster's database. Start again after: "
-            "bulkhead db.import --finish",
+            + run.command("--finish"),
         )
     size = byte_count(sum(size for _, size in tables))
     run.say(f"Compared {size} in {duration(round(time.monotonic() - started))}: no row differs.")

@@ -108,9 +108,7 @@ def added(
         )
     elif node.current and new is not None:
         lines = [line for line in lines if line != _NONE] or [f"{_NONE} in the source"]
-        lines.append(
-            "    those of libraries are not known"
-            + ". To ask Django, run: bulkhead app.check" * (not servers)
-        )
+        hint = "" if servers else f". To ask Django, run: {inventory.command_line('app.check')}"
+        lines.append(f"    those of libraries are not known{hint}")
     has_new = any(line.startswith(NEW) for line in lines)
     return lines + (restore_warning.warnings(inventory, connections) if has_new else [])

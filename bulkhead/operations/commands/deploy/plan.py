@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from bulkhead.config._command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.problem import listed
 from bulkhead.config.shape import share
 from bulkhead.operations.tiers.app_servers.pools import (
@@ -48,6 +49,7 @@ class DeployPlan:
     ran: tuple[str, ...] = ()  # migrations since then, which a rollback does not revert
     after: tuple[str, ...] = ()  # command that runs once, when all hosts have the release
     skipped: tuple[str, ...] = ()  # with --skip
+    command_line: CommandLine = WITHOUT_APP
 
     @property
     def hosts(self) -> tuple[str, ...]:

@@ -79,6 +79,7 @@ class Preparation:
             marked=frozenset(host for host, _ in self.plan.own),
             application=self.application.name,
             suffix=self.application.suffix,
+            command_line=self.inventory.command_line,
             on=lambda host, command: f"{ssh_command(self.inventory.host(host))} {command}",
         )
 
@@ -185,7 +186,7 @@ def prepare(
     options = dict(request.options or {})
     operation = request.operation
     if request.resume:
-        last = resume.to_resume(last)
+        last = resume.to_resume(last, inventory.command_line)
         operation = last.operation
         options = {**last.options, **{name: value for name, value in options.items() if value is not None}}
     unfinished = last if last is not None and last.open else None
@@ -212,7 +213,9 @@ def prepare(
         wanted = last.release if request.resume and last is not None else request.release
         previous = [node.previous for node in cluster_facts.nodes.values()]
         target, release = _existing(
-            inventory, wanted or resume.release_before(operations, previous), cluster_facts
+            inventory,
+            wanted or resume.release_before(operations, previous, inventory.command_line),
+            cluster_facts,
         )
     held, own = resume.drained_by(last, cluster_facts.drained)
     migrated = request.resume and unfinished is not None and unfinished.migrated
@@ -256,7 +259,7 @@ def prepare(
         application=application,
         cluster=cluster,
         facts=cluster_facts,
-        plan=plan,
+        plan=replace(plan, command_line=inventory.command_line),
         settings=settings,
         options=options,
         resumed=request.resume,
@@ -295,7 +298,7 @@ def _existing(
         lacking = [host for host, node in cluster_facts.nodes.items() if release not in node.sha256]
         raise RefusedError(
             f"Release {release} is not on {', '.join(lacking)}, and not in the release store {store}.",
-            hint="Pick another from `bulkhead releases`, then run: bulkhead rollback RELEASE",
+            hint=resume._pick_release(inventory.command_line),
         )
     return _target(archived), archived
 

@@ -6,6 +6,7 @@ import math
 import re
 import threading
 from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from typing import Any, Protocol
 
 from bulkhead.cluster.ledger import Record
@@ -162,13 +163,15 @@ class Progress:
 
     @property
     def next_command(self) -> str:
-        return "bulkhead rollback" if self.going_back else "bulkhead deploy --resume"
+        command_line = self.plan.command_line
+        return command_line("rollback") if self.going_back else command_line("deploy", "--resume")
 
     def out_of_service(self) -> str:
         """Returns a line for each host that is out of service, with the command that restores it."""
         drained = self.switcher.left_drained
+        undrain = partial(self.plan.command_line, "undrain")
         lines = [
-            f"NOT SERVING {host}: {self.next_command if self.going_back else f'bulkhead undrain {host}'}"
+            f"NOT SERVING {host}: {self.next_command if self.going_back else undrain(host)}"
             for host in sorted(drained)
         ]
         idle = sorted(self.not_serving.difference(drained, self._catching_up))
@@ -185,12 +188,12 @@ class Progress:
         lines += [f"Left out {host}. {outlook}" for host in self._catching_up]
         lines += [
             f"{lb} missed the undrain of {host}, and may still have it drained. Once {lb} is reachable, run: "
-            f"bulkhead undrain {host}"
+            f"{undrain(host)}"
             for lb, hosts in sorted(self.switcher.left_on.items())
             for host in sorted(hosts)
         ]
         lines += [
-            f"{host} was drained by an operator, and stays drained. To undo: bulkhead undrain {host}"
+            f"{host} was drained by an operator, and stays drained. To undo: {undrain(host)}"
             for host in sorted(self.plan.held)
         ]
         return "".join(f"\n  {line}" for line in lines)

@@ -13,7 +13,7 @@ from rich.text import Text
 
 from bulkhead.cluster import history
 from bulkhead.cluster.connections import Connections, cluster
-from bulkhead.config.inventory import Inventory, store_of
+from bulkhead.config.inventory import Inventory, _Select, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK
@@ -71,8 +71,8 @@ def rows(
     return result
 
 
-def run(*, as_json: bool = False) -> int:
-    with cluster() as (inventory, connections):
+def run(*, as_json: bool = False, select: _Select | None = None) -> int:
+    with cluster(select) as (inventory, connections):
         releases, lost = _read(inventory, connections)
     if as_json:
         print(json.dumps({"releases": [asdict(row) for row in releases], "lost": lost}, indent=2))
@@ -111,7 +111,12 @@ def _render(inventory: Inventory, releases: Sequence[ReleaseRow], lost: Mapping[
         )
     parts: list[RenderableType] = [Text(inventory.environment_name, style="bold"), Text(""), table]
     if len(releases) > SHOWN:
-        parts.append(Text(f"and {len(releases) - SHOWN} more; for all, run: bulkhead releases --json"))
+        parts.append(
+            Text(
+                f"and {len(releases) - SHOWN} more; for all, run: "
+                + inventory.command_line("releases", "--json")
+            )
+        )
     parts += [Text(f"{host} is unreachable: {reason}", style="red") for host, reason in lost.items()]
     return Group(*parts)
 

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 
 from bulkhead.cluster.history import SERVED, Entry, Left, left_by
+from bulkhead.config._command_line import WITHOUT_APP, CommandLine
 from bulkhead.errors import RefusedError
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK
 from bulkhead.operations.releases.migrations import that_ran
@@ -62,19 +63,19 @@ def drained_by(left: Left | None, drained: Collection[Mark]) -> tuple[frozenset[
     return frozenset(drained) - own, frozenset(drained) & own
 
 
-def to_resume(left: Left | None) -> Left:
+def to_resume(left: Left | None, command_line: CommandLine = WITHOUT_APP) -> Left:
     if left is None or not left.open:
         reason = (
             f"the last deploy ({left.release}, by {left.by}) completed" if left else "the ledger has none"
         )
         raise RefusedError(
             f"There is no deploy to resume: {reason}.",
-            hint="To start a new one, run: bulkhead deploy",
+            hint=f"To start a new one, run: {command_line('deploy')}",
         )
     if left.going_back:
         raise RefusedError(
             f"The deploy of {left.release} failed, and its rollback was interrupted.",
-            hint="Complete the rollback: bulkhead rollback",
+            hint=f"Complete the rollback: {command_line('rollback')}",
         )
     return left
 
@@ -92,7 +93,11 @@ def _last_release_change(operations: Sequence[Sequence[Entry]]) -> Left | None:
     return last
 
 
-def release_before(operations: Sequence[Sequence[Entry]], previous: Sequence[str | None]) -> str:
+def release_before(
+    operations: Sequence[Sequence[Entry]],
+    previous: Sequence[str | None],
+    command_line: CommandLine = WITHOUT_APP,
+) -> str:
     """Returns the default target of `bulkhead rollback`, which is the same for all hosts. `previous`: the
     hosts' previous releases, in case the ledger does not have them."""
     last = left_by(operations)
@@ -105,7 +110,7 @@ def release_before(operations: Sequence[Sequence[Entry]], previous: Sequence[str
             return last.release
         raise RefusedError(
             f"The last operation was already a rollback: to {last.release}, by {last.by} at {last.at}.",
-            hint="Pick a release from `bulkhead releases`, then run: bulkhead rollback RELEASE",
+            hint=_pick_release(command_line),
         )
     before = list(last.before.values()) if last is not None and last.before else list(previous)
     excluded = unfinished(operations) | ({last.release} if last is not None else set())
@@ -113,6 +118,12 @@ def release_before(operations: Sequence[Sequence[Entry]], previous: Sequence[str
     if not candidates:
         raise RefusedError(
             "There is no release to roll back to: no host has run another fully deployed release.",
-            hint="Pick a release from `bulkhead releases`, then run: bulkhead rollback RELEASE",
+            hint=_pick_release(command_line),
         )
     return candidates.most_common(1)[0][0]
+
+
+def _pick_release(command_line: CommandLine) -> str:
+    return (
+        f"Pick a release from `{command_line('releases')}`, then run: {command_line('rollback', 'RELEASE')}"
+    )

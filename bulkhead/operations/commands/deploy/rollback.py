@@ -17,6 +17,7 @@ class Rollback:
     def run(self) -> None:
         """Always raises: RolledBackError, or FailedError if a host could not roll back."""
         progress, target = self._progress, self._plan.target.id
+        command_line = self._plan.command_line
         progress.going_back = True
         # A host that already had this release and these settings has nothing to roll back.
         switched = [
@@ -41,15 +42,16 @@ class Rollback:
         if stranded := sorted({*remaining, *progress.not_serving, *progress.switcher.left_drained}):
             if not any(map(self._plan.before.get, stranded)):
                 raise FailedError(
-                    f"{message}{progress.out_of_service()}", hint="Fix the cause, then run: bulkhead deploy"
+                    f"{message}{progress.out_of_service()}",
+                    hint=f"Fix the cause, then run: {command_line('deploy')}",
                 )
             raise FailedError(
                 f"{message}\n  Not rolled back: {listed(stranded)}.{progress.out_of_service()}",
-                hint="Check them with `bulkhead status`, then run: bulkhead rollback",
+                hint=f"Check them with `bulkhead status`, then run: {command_line('rollback')}",
             )
         raise RolledBackError(
             f"{message}\n  All switched hosts were rolled back.{progress.out_of_service()}",
-            hint="Fix the cause, then deploy again. To see what runs where, run: bulkhead releases",
+            hint=f"Fix the cause, then deploy again. To see what runs where, run: {command_line('releases')}",
         )
 
     def switch_back(self, host: str) -> None:

@@ -15,6 +15,7 @@ from typing import TypeVar
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.ledger import Record
 from bulkhead.cluster.traffic import Traffic, unix_now
+from bulkhead.config._command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.forms import GitRef
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
@@ -60,8 +61,6 @@ from bulkhead.terminal.text import plural
 
 # Schedulers can switch in parallel: the new one starts before the old one stops, and only one is active.
 SCHEDULERS_AT_ONCE = 3
-CONTINUE_OR_BACK = "To continue: bulkhead deploy --resume. To roll back: bulkhead rollback"
-FIX_AND_DEPLOY = "Fix the cause, then run: bulkhead deploy"
 
 Say = Callable[[str], None]
 T = TypeVar("T")
@@ -69,6 +68,17 @@ T = TypeVar("T")
 
 class _Ref(Model):
     ref: GitRef
+
+
+def _continue_or_back(command_line: CommandLine) -> str:
+    return f"To continue: {command_line('deploy', '--resume')}. To roll back: {command_line('rollback')}"
+
+
+def _fix_and_deploy(command_line: CommandLine) -> str:
+    return f"Fix the cause, then run: {command_line('deploy')}"
+
+
+CONTINUE_OR_BACK, FIX_AND_DEPLOY = _continue_or_back(WITHOUT_APP), _fix_and_deploy(WITHOUT_APP)  # released
 
 
 def to_screen(line: str) -> None:
@@ -262,7 +272,7 @@ class Run:
             raise CancelledError(
                 f"Stopped (Ctrl-C) at step {progress.step} of {self._plan.steps}. Switched: "
                 f"{listed(progress.switched)}. The cluster stays up.{progress.failures()}{self.ends()}",
-                hint=CONTINUE_OR_BACK,
+                hint=_continue_or_back(self._plan.command_line),
             ) from None
         except FATAL as error:
             error.message += f"\n  Stopped at step {progress.step} of {self._plan.steps}."
@@ -303,7 +313,7 @@ class Run:
             raise PartialError(
                 f"Release {plan.target.id} is deployed and stays live, but its `after` command failed:"
                 f"\n  {error.message}",
-                hint="Fix the cause, then retry it: bulkhead deploy --resume",
+                hint=f"Fix the cause, then retry it: {plan.command_line('deploy', '--resume')}",
             ) from None
         for line in output.splitlines():
             progress.say(f"  {line}")
@@ -367,7 +377,10 @@ class Run:
         progress = self._progress
         hosts = [host for host in (self._plan.migrate_on, *self._plan.hosts) if host not in progress.failed]
         if not hosts:
-            raise FailedError(f"No host received the release:{progress.failures()}", hint=FIX_AND_DEPLOY)
+            raise FailedError(
+                f"No host received the release:{progress.failures()}",
+                hint=_fix_and_deploy(self._plan.command_line),
+            )
         host = hosts[0]
         progress.next_step(host, " ".join(self._plan.migrate))
         progress.write("migrating", host=host)
@@ -423,7 +436,8 @@ class Run:
         if len(progress.failed) > self._settings.max_failed:
             if state and not progress.switched:
                 raise FailedError(
-                    f"Too many hosts failed, and {state}:{progress.failures()}", hint=FIX_AND_DEPLOY
+                    f"Too many hosts failed, and {state}:{progress.failures()}",
+                    hint=_fix_and_deploy(self._plan.command_line),
                 )
             raise OverBudgetError
 
@@ -439,7 +453,7 @@ class Run:
             f"Release {self._plan.target.id} failed:{progress.failures()}{progress.cost()}\n"
             f"  The {self._plan.operation} is on hold. Switched: "
             f"{listed(progress.switched)}.{self.ends()}",
-            hint=CONTINUE_OR_BACK,
+            hint=_continue_or_back(self._plan.command_line),
         )
 
     def _check_stop(self) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from bulkhead.config._command_line import WITHOUT_APP, CommandLine
+
 
 @dataclass(frozen=True)
 class DrainRequest:
@@ -15,6 +17,6 @@ class DrainRequest:
     dry_run: bool = False
 
 
-def command_line(operation: str, request: DrainRequest) -> str:
+def command_line(operation: str, request: DrainRequest, build: CommandLine = WITHOUT_APP) -> str:
     """Returns the command line for this host and pool. `operation` is drain or undrain."""
-    return f"bulkhead {operation} {request.host}" + (f" --pool {request.pool}" if request.pool else "")
+    return build(operation, request.host, *(("--pool", request.pool) if request.pool else ()))

@@ -82,7 +82,7 @@ def _worker_clusters(
             # After `db.copy`, they would act on another application's data, and could mail its users.
             is_stopped = releases and all(release.drained is not None for release in releases)
             if is_stopped and own.variables.get("database_copy_from"):
-                hint = f"bulkhead undrain {request.host} --app {name}"
+                hint = own.command_line("undrain", request.host)
                 operation.say(f"The workers of {name} stay stopped. To start them: {hint}")
                 continue
             operation.say(f"Workers of {name}:")

@@ -49,7 +49,7 @@ def _balancers_of(host: str, cluster: Pools, pools: Sequence[ServerPool]) -> Bal
 
 
 def drain(operation: Operation, cluster: Pools, request: DrainRequest, pools: Sequence[ServerPool]) -> None:
-    host, undrain_command = request.host, command_line("undrain", request)
+    host, undrain_command = request.host, command_line("undrain", request, operation.inventory.command_line)
     balancers = _balancers_of(host, cluster, pools)
     names = listed(pool.name for pool in pools)
     marks = marked(host, pools, balancers)
@@ -142,7 +142,7 @@ def _recorded(
         except StoppedError:
             raise CancelledError(
                 f"Stopped (Ctrl-C). {host} stays drained.",
-                hint=f"To undo: {command_line('undrain', request)}",
+                hint=f"To undo: {command_line('undrain', request, operation.inventory.command_line)}",
             ) from None
         except HostError as error:
             raise FailedError(

@@ -48,7 +48,7 @@ class DrainPlan:
         if self.unserved:
             shown.append(f"  NO OTHER HOST serves {listed(self.unserved)}: jobs wait until this host is back")
         shown.append("They stay stopped through reboots, converges and deploys, until you run:")
-        shown.append(f"  bulkhead undrain {self.host}")
+        shown.append(f"  {tier.command_line('undrain', self.host)}")
         return shown
 
 
@@ -64,7 +64,7 @@ def plan_drain(host: str, cluster: WorkerCluster, *, last: bool) -> DrainPlan:
             f"{host} is the last host that serves {listed(unserved)}: jobs would wait"
             + (f" (not serving: {listed(idle)})." if idle else "."),
             hint="Restore another host first (see `bulkhead status`). To drain it anyway: "
-            f"bulkhead drain {host} --last",
+            + cluster.tier.command_line("drain", host, "--last"),
         )
     return DrainPlan(host, False, unserved)
 
@@ -80,7 +80,7 @@ def run_drain(
 ) -> None:
     operation = Operation(inventory, f"drain {host}", yes, dry_run, kind="drain")
     plan = plan_drain(host, cluster, last=last)
-    undrain_command = f"bulkhead undrain {host}"
+    undrain_command = inventory.command_line("undrain", host)
     if plan.done:
         operation.has_nothing_to_do(
             f"{host} is already drained. Nothing to do. To undo: {undrain_command}", host=host
@@ -176,6 +176,7 @@ def run_undrain(
         except HostError as error:
             raise FailedError(
                 f"{error.message}\n  {host} is no longer drained.",
-                hint=f"Fix the cause, then run: {operation.command}. Or drain it: bulkhead drain {host}",
+                hint=f"Fix the cause, then run: {operation.command}. "
+                f"Or drain it: {inventory.command_line('drain', host)}",
             ) from None
     operation.say(f"{host} is serving {tier.names} again.")

@@ -16,7 +16,7 @@ from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers.balancers import RealLoadBalancers
 from bulkhead.operations.tiers.load_balancers.failover import deadline, require_vips
-from bulkhead.terminal import screen
+from bulkhead.terminal import tasks
 
 # Requests per second over all addresses. The load balancers' rate limit per client is far higher.
 RATE, MOST_RATE = 60, 200
@@ -38,8 +38,8 @@ class DrillRequest:
 
 def operate(inventory: Inventory, connections: Connections, request: DrillRequest) -> int:
     """Returns the exit code."""
-    rate = screen.whole_number("--rate", request.rate, most=MOST_RATE, example=RATE)
-    seconds = screen.whole_number(
+    rate = tasks.whole_number("--rate", request.rate, most=MOST_RATE, example=RATE)
+    seconds = tasks.whole_number(
         "--duration", request.duration, most=LONGEST_SECONDS, example=DURATION_SECONDS
     )
     drain = deadline(request.drain_deadline)

@@ -61,7 +61,8 @@ def live(survey: Survey, connections: Connections, joining: Sequence[str]) -> Re
     if len(running) > 1:
         raise RefusedError(
             f"The hosts run different releases: {listed(sorted(running))}.",
-            hint="Finish the deploy first: bulkhead deploy --resume, or bulkhead rollback",
+            hint=f"Finish the deploy first: {inventory.command_line('deploy', '--resume')}, "
+            f"or {inventory.command_line('rollback')}",
         )
     if not running:
         recorded = read(inventory, connections)
@@ -75,7 +76,7 @@ def live(survey: Survey, connections: Connections, joining: Sequence[str]) -> Re
     except RefusedError as error:
         error.hint = (
             "Run this command on the machine that deployed it. Or check out its source, and build it again: "
-            "bulkhead deploy --dry-run --max-failed 1"
+            + inventory.command_line("deploy", "--dry-run", "--max-failed", "1")
         )
         raise
 

@@ -14,7 +14,7 @@ from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import SettingsError
-from bulkhead.terminal.screen import whole_number
+from bulkhead.terminal.tasks import whole_number
 
 DEFAULT_PERIOD = "1h"
 INDEXED_PERIOD = "14d"  # for a unit or an id, which the journal finds quickly

@@ -23,7 +23,10 @@ def turn_on(operation: Operation, connections: Connections, allow: str | None) -
     operation.say("Workers, schedulers, open streams and TCP pools keep running.")
     if operation.confirm("Close the site?"):
         _switch(operation, connections, "on", *networks)
-        operation.say("Maintenance mode is on. To open the site, run: bulkhead maintenance.off")
+        operation.say(
+            "Maintenance mode is on. To open the site, run: "
+            + operation.inventory.command_line("maintenance.off")
+        )
 
 
 def turn_off(operation: Operation, connections: Connections) -> None:

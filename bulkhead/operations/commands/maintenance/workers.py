@@ -26,12 +26,14 @@ def plan_restart(cluster: WorkerCluster) -> tuple[list[str], list[str]]:
     drained = [name for name, release in releases.items() if release and release.drained is not None]
     undeployed = [name for name, release in releases.items() if release and release.current is None]
     if undeployed:
-        raise RefusedError(f"{listed(undeployed)} has no release yet.", hint="bulkhead deploy")
+        raise RefusedError(
+            f"{listed(undeployed)} has no release yet.", hint=cluster.tier.command_line("deploy")
+        )
     hosts = [name for name in nodes if name not in drained]
     if not hosts:
         raise RefusedError(
             "Every worker host is drained, so there is nothing to restart.",
-            hint=f"bulkhead undrain {drained[0]}",
+            hint=cluster.tier.command_line("undrain", drained[0]),
         )
     return hosts, drained
 

@@ -37,7 +37,7 @@ def operate(operation: Operation, connections: Connections, to: str) -> None:
         plan = source.plan(to)
         target = TargetEnvironment(inventory, connections, actions, own_data=True)
         old = target.inspect()
-        fill.require_no_replication(old, name)
+        fill.require_no_replication(old, name, target.command_line)
         operation.say(f"Restore the database of {name} to {plan.moment}")
         for line in fill.plan_lines(plan, source, target, old)[1:]:
             operation.say(line)
@@ -49,11 +49,13 @@ def operate(operation: Operation, connections: Connections, to: str) -> None:
         operation = replace(operation, name=f"db.restore --to '{plan.moment.typed}'")
         with operation.record(target=plan.order.target) as record:
             new = fill.Fill(operation, source, target, plan, record, undoable=True).run(old)
-            operation.say(f"To undo this: bulkhead db.restore --to '{moment_of(target.swapped_at).typed}'")
+            undo = inventory.command_line("db.restore", "--to", f"'{moment_of(target.swapped_at).typed}'")
+            operation.say(f"To undo this: {undo}")
             is_flushed = not inventory.hosts("caches") or clients.clear_cache(inventory, connections, actions)
             for host in target.resume():
                 operation.say(
-                    f"The workers on {host} were already drained. Start them: bulkhead undrain {host}"
+                    f"The workers on {host} were already drained. Start them: "
+                    + inventory.command_line("undrain", host)
                 )
             if not is_flushed:
                 raise FailedError(

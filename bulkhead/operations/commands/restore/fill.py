@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.relay import relay
+from bulkhead.config._command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.inventory import Inventory, load_environment
 from bulkhead.config.places import ansible_inventory
 from bulkhead.config.problem import listed
@@ -55,7 +56,7 @@ def operate(
         plan = source.plan(to)
         target = TargetEnvironment(inventory, connections, actions)
         old = target.inspect()
-        require_no_replication(old, target.name)
+        require_no_replication(old, target.name, target.command_line)
         if to is None:  # for an earlier time, only the restored copy can be checked
             require_loadable(source.inspect_live(plan), old, target)
         for line in plan_lines(plan, source, target, old):
@@ -67,7 +68,10 @@ def operate(
     operation.say(f"{target.name} has the data of {source_name} from {plan.moment}.")
     migrate = inventory.application.get("migrate") or ()
     workers = [host.name for host in target.workers]
-    for line in (*migration_lines(old, new, migrate), *worker_lines(workers)):
+    for line in (
+        *migration_lines(old, new, migrate, target.command_line),
+        *worker_lines(workers, target.command_line),
+    ):
         operation.say(line)
 
 
@@ -120,12 +124,13 @@ def _sibling(target: Inventory, name: str) -> Inventory:
     return target.for_application(name)
 
 
-def require_no_replication(old: Database, environment: str) -> None:
+def require_no_replication(old: Database, environment: str, command_line: CommandLine = WITHOUT_APP) -> None:
     if old.replication:
         raise RefusedError(
             f"The database of {environment} takes part in logical replication ({listed(old.replication)}), "
             "so it cannot be dropped.",
-            hint="Drop these subscriptions and slots. For an import, run: bulkhead db.import --finish",
+            hint="Drop these subscriptions and slots. For an import, run: "
+            + command_line("db.import", "--finish"),
         )
 
 
@@ -164,7 +169,9 @@ def plan_lines(
     return lines
 
 
-def migration_lines(old: Database, new: Database, migrate: Sequence[str]) -> list[str]:
+def migration_lines(
+    old: Database, new: Database, migrate: Sequence[str], command_line: CommandLine = WITHOUT_APP
+) -> list[str]:
     lines = []
     if ahead := sorted(set(new.migrations) - set(old.migrations)):
         lines.append(f"The new data has migrations that the replaced database did not have: {listed(ahead)}.")
@@ -172,18 +179,20 @@ def migration_lines(old: Database, new: Database, migrate: Sequence[str]) -> lis
     if behind := sorted(set(old.migrations) - set(new.migrations)):
         lines.append(f"The new data lacks migrations that the replaced database had: {listed(behind)}.")
     if migrate:
-        lines.append(f"If a release is running, apply its migrations: bulkhead app.run {shlex.join(migrate)}")
+        lines.append(
+            f"If a release is running, apply its migrations: {command_line('app.run', shlex.join(migrate))}"
+        )
     return lines
 
 
-def worker_lines(workers: Sequence[str]) -> list[str]:
+def worker_lines(workers: Sequence[str], command_line: CommandLine = WITHOUT_APP) -> list[str]:
     lines = [
         "The data may contain real e-mail addresses, webhooks and pending jobs. Remove or redirect them.",
         "Cache entries and queued tasks still refer to the replaced data. Clear them: docs/staging.md",
     ]
     if workers:
         lines.append("Workers, schedulers and timers stay stopped until you run:")
-        lines += [f"  bulkhead undrain {host}" for host in workers]
+        lines += [f"  {command_line('undrain', host)}" for host in workers]
     return lines
 
 

@@ -30,7 +30,7 @@ from bulkhead.operations.tiers.databases.restore.plan import SPARE_BYTES, Databa
 from bulkhead.operations.tiers.databases.restore.source import Backup
 from bulkhead.operations.tiers.workers.cluster import RealWorkerCluster, require_node
 from bulkhead.status.units import byte_count
-from bulkhead.terminal import screen
+from bulkhead.terminal import streams
 
 PROBE = Probe("database_copy", AS_POSTGRES)
 STEP_SECONDS = 600.0
@@ -134,8 +134,8 @@ class SourceEnvironment(Remote):
         try:
             yield
         except Error as error:
-            error.message = f"{self.name}: {screen.typed_again(error.message, self._environment)}"
-            error.hint = screen.typed_again(error.hint, self._environment)
+            error.message = f"{self.name}: {streams.typed_again(error.message, self._environment)}"
+            error.hint = streams.typed_again(error.hint, self._environment)
             raise
 
     def plan(self, to: str | None) -> CopyPlan:
@@ -192,7 +192,7 @@ class SourceEnvironment(Remote):
                 self._databases.remove(plan.host, copy.COPY)
 
     def remove_command(self, plan: CopyPlan) -> str:
-        return screen.typed_again(f"bulkhead db.restore --into {plan.host} --remove", self._environment)
+        return streams.typed_again(f"bulkhead db.restore --into {plan.host} --remove", self._environment)
 
     def _copy_id(self, host: str) -> str:
         return str((self._databases.state(host, copy.COPY)["wish"] or {}).get("id", ""))
@@ -212,6 +212,7 @@ class TargetEnvironment(Remote):
     ) -> None:
         """`own_data`: the workers may run on the new data, so unreachable ones are left out."""
         super().__init__(inventory, connections, actions)
+        self.command_line = inventory.command_line
         self.name = inventory.application_name if inventory.has_several else inventory.environment_name
         self.place = inventory.environment_name
         self.database = str(inventory.application["name"])  # also the name of its owner

@@ -44,7 +44,7 @@ def operate(operation: Operation, connections: Connections, path: Path, *, backu
     with operation.locked(connections) as actions:
         target = TargetEnvironment(operation.inventory, connections, actions)
         old = target.inspect()
-        fill.require_no_replication(old, target.name)
+        fill.require_no_replication(old, target.name, target.command_line)
         contents = _inspect(dump, target)
         if not (tables := contents.tables):
             raise RefusedError(f"{path} has no table data.", hint="Dump the whole database, with its rows.")
@@ -79,7 +79,10 @@ def operate(operation: Operation, connections: Connections, path: Path, *, backu
                 raise
     operation.say(f"{target.name} has the data of {path}.")
     migrate = operation.inventory.application.get("migrate") or ()
-    for line in (*fill.migration_lines(old, new, migrate), *fill.worker_lines(workers)):
+    for line in (
+        *fill.migration_lines(old, new, migrate, target.command_line),
+        *fill.worker_lines(workers, target.command_line),
+    ):
         operation.say(line)
 
 
@@ -110,7 +113,8 @@ class Load(Replacement):
         target.adopt()
         self._record("loaded")
         if plan.backup:
-            self._steps.note(f"to undo the swap: bulkhead db.restore --to '{moment_of(target.now()).typed}'")
+            undo = target.command_line("db.restore", "--to", f"'{moment_of(target.now()).typed}'")
+            self._steps.note(f"to undo the swap: {undo}")
         return target.inspect(INCOMING)
 
     def _back_up(self) -> None:

@@ -112,5 +112,8 @@ class Replacement(ABC):
 
     def _hints(self, first: str = "") -> str:
         workers = self._target.workers if self._drained else []
-        undrain = [f"Start the stopped workers: bulkhead undrain {host.name}" for host in workers]
+        undrain = [
+            f"Start the stopped workers: {self._target.command_line('undrain', host.name)}"
+            for host in workers
+        ]
         return "\n  ".join(filter(None, [first, *self._leftovers, *undrain]))

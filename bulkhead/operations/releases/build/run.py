@@ -264,7 +264,7 @@ def build(
         raise HostError(
             builder.name,
             f"the archive was corrupted during the download: its sha256 is {digest}, not {manifest.sha256}.",
-            hint="Try again: bulkhead deploy",
+            hint="Deploy again.",
         )
     add(store, Release(manifest, archive))
     say(f"Built in {time.monotonic() - started:.0f} s, {manifest.bytes / 1e6:.1f} MB")
@@ -297,6 +297,6 @@ def _run(
             problem,
             result,
             action=command,
-            hint="No host was changed. Fix the cause, then run: bulkhead deploy",
+            hint="No host was changed. Fix the cause, then deploy again.",
         )
     return result.stdout

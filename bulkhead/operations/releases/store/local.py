@@ -49,7 +49,7 @@ def stored(store: Path, release: str) -> Release | None:
     if digest != manifest.sha256:
         raise RefusedError(
             f"{archive} is corrupt: its sha256 is {digest}, but its manifest says {manifest.sha256}.",
-            hint=f"Remove {manifest_file} and {archive}, then rebuild it: bulkhead deploy",
+            hint=f"Remove {manifest_file} and {archive}, then deploy to rebuild it.",
         )
     return Release(manifest, archive)
 
@@ -58,7 +58,7 @@ def require_stored(store: Path, release: str) -> Release:
     if not RELEASE_ID.fullmatch(release):
         raise SettingsError(
             f"{release!r} is not a release id, which has 12 hexadecimal digits.",
-            hint="Without an id, `bulkhead deploy` builds and deploys the current source.",
+            hint="Without an id, a deploy builds the current source.",
         )
     archived = stored(store, release)
     if archived is None:
@@ -68,7 +68,7 @@ def require_stored(store: Path, release: str) -> Release:
         known = ", ".join(manifest_file.stem for manifest_file in manifest_files[:10]) or "none"
         raise RefusedError(
             f"Release {release} is not in the store {store}, which has: {known}.",
-            hint="Check out its source, then run `bulkhead deploy`: the same source gives the same id.",
+            hint="Check out its source, then deploy it: the same source gives the same id.",
         )
     return archived
 

@@ -6,6 +6,7 @@ import textwrap
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
+from bulkhead.config._command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.checks import Checks
 from bulkhead.errors import RefusedError
 
@@ -28,6 +29,7 @@ def judge(
     say: Callable[[str], None],
     *,
     is_brief: bool = True,
+    command_line: CommandLine = WITHOUT_APP,
 ) -> None:
     """Raises RefusedError if a problem blocks the deploy. `is_brief`: warnings come without their fixes."""
     unique = {problem["message"]: problem for problem in problems}.values()
@@ -43,7 +45,8 @@ def judge(
     if warnings:
         lines.append(f"WARNING: check these settings, as loaded on {host} (docs/checks.md):")
         lines += _lines(warnings[:MAX_BRIEF_WARNINGS] if is_brief else warnings, with_fixes=not is_brief)
-        lines += [f"  {len(warnings)} in all. For the fixes, run: bulkhead app.check"] * is_brief
+        if is_brief:
+            lines.append(f"  {len(warnings)} in all. For the fixes, run: {command_line('app.check')}")
     elif not errors:
         lines.append(f"  The settings passed the checks on {host}")
     if empty and not is_brief:

@@ -133,7 +133,13 @@ class RealDeployCluster(RealPools):
     def check(self, host: str, release: str, say: Callable[[str], None]) -> None:
         """Raises RefusedError if a problem of the settings blocks the deploy."""
         if host in self._settings:
-            checks.judge(self._application.checks, host, self.load_settings(host, release)["problems"], say)
+            checks.judge(
+                self._application.checks,
+                host,
+                self.load_settings(host, release)["problems"],
+                say,
+                command_line=self._inventory.command_line,
+            )
 
     def pending_migrations(self, host: str, release: str) -> list[str] | None:
         """As Django reports them, for a release that the host has. None if it cannot."""

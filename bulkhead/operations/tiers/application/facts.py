@@ -8,6 +8,7 @@ from typing import Any
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.waiting import poll_until
+from bulkhead.config._command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.application import Application
 from bulkhead.config.background import needs_workers, services_of
 from bulkhead.config.inventory import Host, Inventory
@@ -169,6 +170,7 @@ def require_sound(
     application: str = "",
     on: Callable[[str, str], str] = "ssh {} {}".format,
     suffix: str = "",
+    command_line: CommandLine = WITHOUT_APP,
 ) -> None:
     """Raises RefusedError if a precondition of the deploy fails.
 
@@ -200,7 +202,8 @@ def require_sound(
             raise RefusedError(
                 f"Pool {pool.name} needs {pool.min_healthy} servers (min_healthy), but has {len(up)}. "
                 f"Out of service: {listed(out_of_service)}.",
-                hint="To see why, run `bulkhead status`. To undo a drain, run: bulkhead undrain HOST",
+                hint="To see why, run `bulkhead status`. To undo a drain, run: "
+                + command_line("undrain", "HOST"),
             )
 
 

@@ -20,7 +20,7 @@ from bulkhead.operations.tiers.load_balancers.handover import CutConnections
 from bulkhead.operations.tiers.load_balancers.move import Move, owners_of
 from bulkhead.operations.tiers.load_balancers.readiness import require_known, require_ready
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.terminal import screen
+from bulkhead.terminal import screen, tasks
 
 # How long the connections of a public address may take to finish: a clone, an upload, a slow page.
 DRAIN_SECONDS = 600
@@ -40,7 +40,7 @@ def require_vips(inventory: Inventory, hint: str) -> None:
 
 def deadline(given: str | None) -> int | None:
     """--drain-deadline in seconds."""
-    return screen.whole_number("--drain-deadline", given, most=LONGEST_SECONDS, example=120)
+    return tasks.whole_number("--drain-deadline", given, most=LONGEST_SECONDS, example=120)
 
 
 def drain_seconds(address: VirtualAddress, given: int | None) -> int:

@@ -16,6 +16,7 @@ from bulkhead.cluster import ledger, rabbitmq
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import poll_until
+from bulkhead.config._command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.background import needs_workers, services_of
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
@@ -46,6 +47,7 @@ class Tier:
     processes: Mapping[str, int] = field(default_factory=dict)  # copy of a long-running command -> seconds
     singles: Mapping[str, int] = field(default_factory=dict)  # single process -> seconds
     timers: Mapping[str, int] = field(default_factory=dict)  # timer -> time limit of a run
+    command_line: CommandLine = WITHOUT_APP
 
     @property
     def drain_timeout_seconds(self) -> int:
@@ -106,6 +108,7 @@ class Tier:
             processes=services["processes"],
             singles=services["singles"],
             timers={name: timer.get("timeout_seconds", RUN_SECONDS) for name, timer in timers.items()},
+            command_line=inventory.command_line,
         )
 
 
@@ -229,7 +232,7 @@ def require_brokers(brokers: rabbitmq.BrokerCluster | None, tier: Tier) -> None:
     if brokers is None and tier.deadlines:
         raise RefusedError(
             "No broker responds, and workers cannot start without one.",
-            hint="Restore the brokers first. For details, run: bulkhead queues",
+            hint=f"Restore the brokers first. For details, run: {tier.command_line('queues')}",
         )
 
 

@@ -63,7 +63,7 @@ class WorkerService(Service):
             wait_served(host, self._cluster)
 
     def abandon(self, host: str, say: Callable[[str], None]) -> str:
-        return f"Return it to service: bulkhead undrain {host}"
+        return f"Return it to service: {self._cluster.tier.command_line('undrain', host)}"
 
 
 def service(tier: LiveTier) -> Service:

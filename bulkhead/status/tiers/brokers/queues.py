@@ -117,7 +117,7 @@ def _described(judge: Judge, queue: rabbitmq.Queue | None, name: str, raw: Mappi
     blockage = stuck(queue, int(raw.get("time_limit_seconds", 0)))
     if blockage is not None and blockage.cause != "no_majority":  # reported with the brokers
         no_consumer = blockage.cause == "no_consumer"
-        hint = _workers_hint(judge, name) if no_consumer else "bulkhead workers.restart"
+        hint = _workers_hint(judge, name) if no_consumer else judge.command_line("workers.restart")
         judge.report(STUCK_CODES[blockage.cause], name, f"queue {name} is stuck: {blockage.why}", hint)
     return _row(queue, "queue", blockage.why if blockage else "")
 
@@ -127,7 +127,7 @@ def _dead_letters(judge: Judge, queue: rabbitmq.Queue) -> Queue:
     if queue.messages:
         reason = f"{messages(queue.messages)} failed: delivered too often, or rejected by a worker"
         message = f"queue {queue.name}: {reason}"
-        judge.report(Code.queue_dead_letters, queue.name, message, "bulkhead dead-letters")
+        judge.report(Code.queue_dead_letters, queue.name, message, judge.command_line("dead-letters"))
     return _row(queue, "dead letters", reason)
 
 
@@ -183,11 +183,11 @@ def _workers_hint(judge: Judge, name: str) -> str:
         return judge.converge("site")
     drained = [node.host for node in reached if node.release and node.release.drained]
     if drained:
-        return f"bulkhead undrain {drained[0]}"
+        return judge.command_line("undrain", drained[0])
     for node in reached:
         running = node.release.queues.get(name, {}) if node.release else {}
         if not running and node.release is not None:
-            return f"bulkhead undrain {node.host}"
+            return judge.command_line("undrain", node.host)
         if RUNNING not in running.values():
             return judge.journal(node.host, f"'{judge.application}-queue-{name}@*'")
     if reached:

@@ -169,7 +169,7 @@ def load_balancers(judge: Judge) -> tuple[str, ...]:
         others = [node.host for node in judge.reached("load_balancers") if node.host not in closed]
         message = f"maintenance mode: users get status 503 from {listed(closed)}"
         message += f", but not from {listed(others)}" if others else ""
-        judge.report(Code.maintenance_mode, "site", message, "bulkhead maintenance.off")
+        judge.report(Code.maintenance_mode, "site", message, judge.command_line("maintenance.off"))
     for node in judge.reached("load_balancers"):
         if node.services.get("haproxy.service") == "active" and not judge.busy(node):
             if not node.alive:

@@ -84,7 +84,9 @@ def _check_states(judge: Judge, name: str, states: Mapping[str, str]) -> bool:
             # The journal of a manually stopped process explains nothing, so suggest starting it.
             journal = judge.journal(host, f"'{judge.application}-process-{name}@*'")
             message = f"{host}: process {name} is {state or 'stopped'}"
-            judge.report(Code.process_down, host, message, journal if state else f"bulkhead undrain {host}")
+            judge.report(
+                Code.process_down, host, message, journal if state else judge.command_line("undrain", host)
+            )
     return set(states.values()) == {RUNNING}
 
 

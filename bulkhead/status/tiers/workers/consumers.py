@@ -59,7 +59,7 @@ def _check_worker(judge: Judge, node: HostFacts, release: Release) -> None:
             node.host,
             f"{node.host} is drained (by {release.drained.get('by', UNKNOWN)}, "
             f"{release.drained.get('at', UNKNOWN)})",
-            f"bulkhead undrain {node.host}",
+            judge.command_line("undrain", node.host),
         )
         return
     if not needs_workers(judge.inventory.application):
@@ -69,18 +69,18 @@ def _check_worker(judge: Judge, node: HostFacts, release: Release) -> None:
         # Otherwise hosts.releases() reports it: no host has a release, or this is an application server too.
         if servers != {None} and node not in judge.nodes("app_servers"):
             message = f"{node.host} has no release"
-            judge.report(Code.worker_release_missing, node.host, message, "bulkhead deploy")
+            judge.report(Code.worker_release_missing, node.host, message, judge.command_line("deploy"))
         return
     if servers and release.current not in servers and operations.open_rollout(judge) is None:
         message = f"{node.host} does not run the release of the application servers"
-        judge.report(Code.worker_release_mismatch, node.host, message, "bulkhead deploy")
+        judge.report(Code.worker_release_mismatch, node.host, message, judge.command_line("deploy"))
     expected = {name: release.queues.get(name, {}) for name in queues_of(judge.inventory)}
     for name, running in expected.items():
         unit = f"{judge.application}-queue-{name}@{release.current}.service"
         if running.get(release.current) != RUNNING:
             state = running.get(release.current)
             # The journal of a manually stopped worker explains nothing, so suggest starting it.
-            hint = judge.journal(node.host, unit) if state else f"bulkhead undrain {node.host}"
+            hint = judge.journal(node.host, unit) if state else judge.command_line("undrain", node.host)
             message = f"{node.host}: the worker of queue {name} is {state or 'stopped'}"
             judge.report(Code.worker_down, node.host, message, hint)
         elif release.said.get(unit, "").startswith(NO_BROKER) and "broker_login" not in node.refused:

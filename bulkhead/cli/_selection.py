@@ -1,0 +1,26 @@
+"""The two meanings of `--app`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from bulkhead.config.inventory import Inventory, _Select
+
+ONE = "The application, if the cluster has several."
+ALL_OR_ONE = "Only this application, if the cluster has several."
+
+
+def one(name: str | None) -> _Select:
+    """For a command that must not guess its application."""
+
+    def choose(inventory: Inventory) -> Inventory:
+        if not name and inventory.has_several:
+            raise inventory.ambiguous("Add --app NAME to the command.")
+        return all_or_one(name)(inventory)
+
+    return choose
+
+
+def all_or_one(name: str | None) -> _Select:
+    return lambda inventory: inventory.for_application(name) if name else inventory

@@ -1,0 +1,26 @@
+"""Command lines for hints."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class CommandLine:
+    """Builds the line of a command that takes --app: `command_line("deploy", "--resume")`."""
+
+    application: str = ""  # empty if the command needs no --app
+
+    def __call__(self, command: str, *arguments: str) -> str:
+        """The arguments are shell text."""
+        option = ("--app", self.application) if self.application else ()
+        return " ".join(("bulkhead", command, *option, *arguments))
+
+    def of(self, operation: str) -> str:
+        """The line of an operation, as the lock and the ledger name it."""
+        words = operation.split(" ")
+        end = 3 if words[0] == "--environment" else 1
+        return self(" ".join(words[:end]), *words[end:])
+
+
+WITHOUT_APP = CommandLine()
