@@ -13,7 +13,7 @@ from markdown.extensions.toc import slugify
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
 from bulkhead.config.environment import Environment, HostVariables, LoadBalancer
 from bulkhead.config.places import FILES
 

@@ -31,7 +31,8 @@ class BrokerMember:
 
     @property
     def alarms(self) -> tuple[str, ...]:
-        return ("memory",) * self.memory_alarm + ("disk",) * self.disk_alarm
+        alarms = {"memory": self.memory_alarm, "disk": self.disk_alarm}
+        return tuple(name for name, is_raised in alarms.items() if is_raised)
 
 
 @dataclass(frozen=True)

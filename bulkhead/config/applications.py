@@ -12,12 +12,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from bulkhead.config._footprint import CACHE_PORT, CATCH_UP_PORT, USER_ID, Footprint  # noqa: F401  # released here
+
 Variables = Mapping[str, Any]
 
 VARIABLE = "applications"
 SCOPE = "application_scope"  # in Ansible: the name of the additional application that a task works on
 MAX_SLOT = 20
-USER_ID, CACHE_PORT, CATCH_UP_PORT = 640, 6379, 8435  # plus the slot
 # In the vault, these end with the application's name.
 PASSWORD, SECRETS, SITE_PASSWORD = "application_password", "application_secrets", "site_password"
 
@@ -35,18 +36,17 @@ OPTIONS: Variables = {
 }
 
 
+# These three are the released interface to Footprint.
 def suffix_of(description: Variables) -> str:
-    """Ends the names of an additional application's files, units and programs. The first one has none."""
-    return f"-{description['name']}" if description.get("slot") else ""
+    return Footprint.of(description).suffix
 
 
 def qualified(name: str, suffix: str) -> str:
-    """The name of a pool or queue where several applications meet: `web`, or `blog.web`."""
-    return f"{suffix[1:]}.{name}" if suffix else name
+    return Footprint.of_suffix(suffix).pool(name)
 
 
 def vault_name(secret: str, suffix: str) -> str:
-    return secret + suffix.replace("-", "_")
+    return Footprint.of_suffix(suffix).identifier(secret)
 
 
 def names(variables: Variables, *, removed: bool = False) -> list[str]:
@@ -78,8 +78,12 @@ class Entry:
     def description(self) -> dict[str, Any]:
         return {**self.get("application"), "name": self.name, "slot": self.get("slot")}
 
+    @property
+    def footprint(self) -> Footprint:
+        return Footprint(self.name, self.get("slot"))
+
     def secret(self, name: str) -> Any:
-        return self.variables.get(f"{name}_{self.name}")
+        return self.variables.get(Footprint(self.name).identifier(name))
 
     def password(self, service: str) -> str:
         """Empty until `bulkhead secrets` has run."""
@@ -103,15 +107,15 @@ OVERLAY: Mapping[str, Callable[[Entry], Any]] = {
     SECRETS: lambda entry: entry.secret(SECRETS) or {},
     SITE_PASSWORD: lambda entry: entry.secret(SITE_PASSWORD),
     "application": lambda entry: entry.description,
-    "application_suffix": lambda entry: f"-{entry.name}",
-    "application_user_id": lambda entry: USER_ID + entry.get("slot"),
+    "application_suffix": lambda entry: entry.footprint.suffix,
+    "application_user_id": lambda entry: entry.footprint.user_id,
     # A request for an address reaches the first application.
     "public_hosts": lambda entry: [str(name).lstrip("*") for name in entry.get("public_names") or ()],
     "volumes": lambda _: [],
-    "builder_user": lambda entry: f"{entry.name}-build",
-    "builder_directory": lambda entry: f"/var/lib/bulkhead-build-{entry.name}",
-    "release_catch_up_port": lambda entry: CATCH_UP_PORT + entry.get("slot"),
-    "valkey_port": lambda entry: CACHE_PORT + entry.get("slot"),
+    "builder_user": lambda entry: entry.footprint.builder_user,
+    "builder_directory": lambda entry: entry.footprint.builder_directory,
+    "release_catch_up_port": lambda entry: entry.footprint.catch_up_port,
+    "valkey_port": lambda entry: entry.footprint.cache_port,
 }
 
 

@@ -7,10 +7,10 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, ConfigDict, Field, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config.application import HeaderName
 from bulkhead.config.backups import BackupBucket, UploadsBucket
 from bulkhead.config.cloud import Cloud, ReleaseBucket
-from bulkhead.config.forms import ProjectPath, PublicName
+from bulkhead.config.description.application import HeaderName
+from bulkhead.config.description.forms import ProjectPath, PublicName
 from bulkhead.config.schema import Model, Name, NonNegative, Positive, Text, form
 from bulkhead.config.site import SiteLogin
 

@@ -21,17 +21,18 @@ from typing import TYPE_CHECKING, Any
 
 from bulkhead.config import applications
 from bulkhead.config._command_line import CommandLine
-from bulkhead.config.ansible_values import first_template, in_clear, is_secret, resolved
-from bulkhead.config.defaults import beside, completed
-from bulkhead.config.derived_settings import has_own_database
-from bulkhead.config.kept_inventory import kept
+from bulkhead.config._footprint import Footprint
+from bulkhead.config.capacity.sizes import HostCapacity, nodes_of
+from bulkhead.config.description.defaults import beside, completed
+from bulkhead.config.description.derived_settings import has_own_database
 from bulkhead.config.places import FILES, INSTALLED, ansible_environment, ansible_inventory, project
-from bulkhead.config.sizes import HostCapacity, nodes_of
+from bulkhead.config.sources.ansible_values import first_template, in_clear, is_secret, resolved
+from bulkhead.config.sources.kept_inventory import kept
 from bulkhead.config.vault import password_hint
 from bulkhead.errors import SettingsError
 
 if TYPE_CHECKING:
-    from bulkhead.config.application import Application
+    from bulkhead.config.description.application import Application
     from bulkhead.config.environment import Volume
     from bulkhead.config.problem import Problem
 
@@ -52,7 +53,7 @@ class Host:
 
     @property
     def suffix(self) -> str:
-        """That of the application for which the inventory was read (applications.suffix_of)."""
+        """That of the application for which the inventory was read."""
         return str(self.variables.get("application_suffix", ""))
 
     def literal(self, variable: str, default: Any = None) -> Any:
@@ -101,8 +102,12 @@ class Inventory:
         return str(self.application.get("name", ""))
 
     @property
+    def footprint(self) -> Footprint:
+        return Footprint.of(self.application)
+
+    @property
     def suffix(self) -> str:
-        return applications.suffix_of(self.application)
+        return self.footprint.suffix
 
     @property
     def application_names(self) -> list[str]:
@@ -163,7 +168,7 @@ class Inventory:
                 f"The application {name!r} {state} ({self.sources}).",
                 hint=f"Applications: {', '.join(self.application_names)}.",
             )
-        store = {"release_store": str(store_of(whole) / "applications" / name)}
+        store = {"release_store": str(store_of(whole) / Footprint(name).store_key(""))}
         everyone = {
             host.name: replace(
                 host,
@@ -247,7 +252,9 @@ class Inventory:
 
     def checked_application(self) -> Application:
         """The application's description as a model. Raises an error that lists all problems."""
-        from bulkhead.config.application import parse  # slow import, not needed by `bulkhead status`
+        from bulkhead.config.description.application import (
+            parse,
+        )  # slow import, not needed by `bulkhead status`
 
         application, problems = parse(self.application, nodes=self.nodes)
         if application is None or problems:
@@ -358,8 +365,8 @@ def _run_ansible_inventory(sources: str = "") -> Mapping[str, Any]:
     }
     try:
         process = subprocess.run(
-            # -P: the program's siblings, such as secrets.py, must not hide the standard library's modules.
-            [sys.executable, "-P", str(Path(__file__).with_name("inventory_listing.py")), "--list"],
+            # -P: the program's siblings must not hide the standard library's modules.
+            [sys.executable, "-P", str(Path(__file__).parent / "sources/inventory_listing.py"), "--list"],
             cwd=project(),
             env=environment,
             capture_output=True,
@@ -416,7 +423,7 @@ def _explained(stderr: str, sources: str) -> SettingsError:
 
 def check_files(sources: str = "", *, groups: str = "*") -> None:
     """Raises SettingsError for a file that Ansible cannot read. Its own errors do not name the file."""
-    from bulkhead.config import inventory_files  # slow import
+    from bulkhead.config.sources import inventory_files  # slow import
 
     paths = [project() / source for source in _sources(sources).split(",")]
     inventory_files.check(paths, groups=groups)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bulkhead.config.ansible_values import is_secret
+from bulkhead.config.sources.ansible_values import is_secret
 
 # Returns the file and line of a value ("inventories/lab/hosts.yml:12"), or None if unknown.
 Origin = Callable[[Any], str | None]

@@ -7,8 +7,8 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import ErrorDetails, PydanticCustomError
 
-from bulkhead.config.ansible_values import is_secret
 from bulkhead.config.problem import Origin, Problem, origin_unknown, place, shown
+from bulkhead.config.sources.ansible_values import is_secret
 
 
 class Model(BaseModel):

@@ -33,8 +33,8 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from bulkhead.config import inventory
-from bulkhead.config.application import parse
 from bulkhead.config.applications import PASSWORD, vault_name
+from bulkhead.config.description.application import parse
 from bulkhead.config.logins import LOGIN_SUFFIX, PREVIOUS
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets_file import SecretsFile, dump, in_clear

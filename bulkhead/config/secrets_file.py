@@ -14,8 +14,8 @@ from typing import Any
 
 import yaml
 
-from bulkhead.config.ansible_values import Verbatim
 from bulkhead.config.private_file import replace_private
+from bulkhead.config.sources.ansible_values import Verbatim
 from bulkhead.config.vault import decrypted, encrypted, is_vault
 from bulkhead.errors import SettingsError
 
@@ -233,5 +233,5 @@ def _end(node: yaml.Node) -> int:
 def _in_line(value: Any) -> str:
     if isinstance(value, Mapping):
         return "{" + ", ".join(f"{name}: {_in_line(child)}" for name, child in value.items()) + "}"
-    tag = "!vault " if isinstance(value, Encrypted) else "!unsafe " * isinstance(value, Verbatim)
+    tag = "!vault " if isinstance(value, Encrypted) else "!unsafe " if isinstance(value, Verbatim) else ""
     return f"{tag}{json.dumps(value, ensure_ascii=False)}"

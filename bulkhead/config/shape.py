@@ -7,10 +7,10 @@ import ipaddress
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from bulkhead.config.application import Application, Pool, parse
+from bulkhead.config.capacity.sizes import QUEUE_PARENT_MEGABYTES, SSH_LOOKUP_MEGABYTES
+from bulkhead.config.description.application import Application, Pool, parse
 from bulkhead.config.filers import path_of
 from bulkhead.config.problem import Problem
-from bulkhead.config.sizes import QUEUE_PARENT_MEGABYTES, SSH_LOOKUP_MEGABYTES
 
 # An idle Django process needs about this much; with a lower limit it would be replaced after each task.
 QUEUE_CHILD_MEGABYTES = 96

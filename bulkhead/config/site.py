@@ -4,7 +4,7 @@ import codecs
 
 from pydantic import Field
 
-from bulkhead.config.forms import UrlPath
+from bulkhead.config.description.forms import UrlPath
 from bulkhead.config.places import project
 from bulkhead.config.schema import Model, Name
 

@@ -7,12 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal, Protocol
 
-from bulkhead.config.applications import has_cache, suffix_of
-
-if TYPE_CHECKING:
-    from bulkhead.config.inventory import Inventory
+from bulkhead.config._footprint import APPLICATION_UNITS, Footprint
+from bulkhead.config.applications import has_cache
 
 
 @dataclass(frozen=True)
@@ -54,7 +52,7 @@ class Endpoint:
 
 @dataclass(frozen=True)
 class Memory:
-    """A tier's claim to the memory of a host that it shares with others (config/memory.py)."""
+    """A tier's claim to the memory of a host that it shares with others (config/capacity/memory.py)."""
 
     minimum: int  # megabytes
     weight: int  # 0: it needs no more than the minimum
@@ -98,15 +96,6 @@ ALERTMANAGER = Endpoint("alertmanager", 9093)
 VIP_UNITS = ("keepalived.service", "bulkhead-address-guard.service")  # only with virtual IPs
 CATCH_UP_UNIT = "bulkhead-catch-up.service"  # only if several hosts run the application
 DNS_UNIT = "bulkhead-dns-failover.service"  # only with dns_failover_provider
-
-# Each application has its own instance of these.
-APPLICATION_UNITS = {
-    "request-buffer.service": "request-buffer-{}.service",
-    "request-queue.service": "request-queue-{}.service",
-    "valkey-server.service": "valkey-server@{}.service",
-    "valkey-watch.service": "valkey-watch-{}.service",
-    CATCH_UP_UNIT: "bulkhead-catch-up-{}.service",
-}
 
 # Values of Port.variable that stand for several ports.
 POOLS, POSTGRES_ROLES = "pools", "haproxy_postgres_roles"
@@ -375,7 +364,11 @@ TIERS: Mapping[str, Tier] = {tier.group: tier for tier in _RECORDS}
 CONVERGE_ORDER = tuple(sorted(_RECORDS, key=lambda tier: tier.step))
 
 
-def tiers_of(inventory: Inventory, host_name: str) -> list[Tier]:
+class _Inventory(Protocol):
+    def hosts(self, group: str) -> Iterable[Any]: ...
+
+
+def tiers_of(inventory: _Inventory, host_name: str) -> list[Tier]:
     """The tiers of a host, in the order in which they converge."""
     return [
         tier for tier in CONVERGE_ORDER if any(host.name == host_name for host in inventory.hosts(tier.group))
@@ -383,12 +376,12 @@ def tiers_of(inventory: Inventory, host_name: str) -> list[Tier]:
 
 
 def unit_of(unit: str, suffix: str) -> str:
-    """An application's instance of a unit. A shared unit keeps its name."""
-    return APPLICATION_UNITS[unit].format(suffix[1:]) if suffix and unit in APPLICATION_UNITS else unit
+    """The released interface to Footprint.unit."""
+    return Footprint.of_suffix(suffix).unit(unit)
 
 
 def application_units(units: Iterable[str], application: Mapping[str, Any]) -> list[str]:
     """An application's own instances of these units."""
     unused = () if has_cache(application) else TIERS["caches"].units
     own = (unit for unit in units if unit in APPLICATION_UNITS and unit not in unused)
-    return [unit_of(unit, suffix_of(application)) for unit in own]
+    return [Footprint.of(application).unit(unit) for unit in own]

@@ -10,6 +10,8 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from bulkhead.config._footprint import Footprint
+
 GROUP = "object_stores"
 COPIES = 3
 ARCHITECTURE = "x86_64"  # of the pinned build (role garage)
@@ -22,11 +24,10 @@ def stored_volume(media: Any, volumes: Any, bucket: Any, hosts: Sequence[str], s
     """The id of the volume that the object store replaces, or "". An existing volume or bucket wins."""
     if bucket or not hosts or not isinstance(media, Mapping):
         return ""
-    if suffix:  # an additional application has no volumes
-        return f"{suffix[1:]}_uploads" if media.get("volume") else ""
     described = [volume for volume in volumes or () if isinstance(volume, Mapping)]
     existing = {volume.get("id") for volume in described if volume.get("state") != "retired"}
-    return "" if media.get("volume") in existing else str(media.get("volume") or "")
+    id = media.get("volume") and Footprint.of_suffix(suffix).uploads_volume(str(media["volume"]))
+    return "" if not id or id in existing else id
 
 
 def needs_directory(media: Mapping[str, Any]) -> bool:
@@ -37,7 +38,7 @@ def needs_directory(media: Mapping[str, Any]) -> bool:
 def access_key(password: str, suffix: str = "") -> dict[str, str]:
     """Garage accepts only hexadecimal keys. A new password gives a new id, so both work during a rotation."""
     id, secret = (hashlib.sha256(f"{part} {password}".encode()).hexdigest() for part in ("id", "secret"))
-    bucket = {"bucket": "uploads" + suffix.replace("_", "-")} if suffix else {}
+    bucket = {"bucket": Footprint.of_suffix(suffix).bucket} if suffix else {}
     return {"id": f"GK{id[:24]}", "secret": secret, **bucket}
 
 

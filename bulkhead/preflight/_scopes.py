@@ -15,8 +15,8 @@ from typing import Any
 from ansible.errors import AnsibleError
 from ansible.template import Templar
 
-from bulkhead.config.ansible_scope import _VARIABLES_OF, scope
 from bulkhead.config.applications import OVERLAY
+from bulkhead.config.sources.ansible_scope import _VARIABLES_OF, scope
 from bulkhead.preflight.typos import _defined_in
 
 _FIRST = ""  # the scope of the first application

@@ -9,10 +9,10 @@ from typing import Any
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ansible.module_utils.parsing.convert_bool import BOOLEANS_TRUE
 
-from bulkhead.config.ansible_values import is_secret
 from bulkhead.config.problem import Problem, listed, shown
 from bulkhead.config.schema import plain
 from bulkhead.config.secrets import NAMES as SECRET_NAMES
+from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.preflight.cluster import Cluster
 
 # Ansible accepts text for these (`-e name=160` is text), but templates would compare and calculate with it.

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
 from bulkhead.config.problem import Problem, listed
 from bulkhead.node.application.timetable import timetable
 from bulkhead.preflight.cluster import Cluster

@@ -4,11 +4,12 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bulkhead.config.application import Application
 from bulkhead.config.applications import has_cache
-from bulkhead.config.balancing import haproxy_internal_connections
+from bulkhead.config.capacity.balancing import haproxy_internal_connections
+from bulkhead.config.capacity.memory import APPLICATION, SYSTEM_MEGABYTES, consumers
+from bulkhead.config.capacity.sizes import QUEUE_PARENT_MEGABYTES, HostCapacity, once, peak, twice
+from bulkhead.config.description.application import Application
 from bulkhead.config.environment import PERCENT, Environment
-from bulkhead.config.memory import APPLICATION, SYSTEM_MEGABYTES, consumers
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.shape import (
     QUEUE_CHILD_MEGABYTES,
@@ -16,7 +17,6 @@ from bulkhead.config.shape import (
     pooled_connections,
     queue_child_megabytes,
 )
-from bulkhead.config.sizes import QUEUE_PARENT_MEGABYTES, HostCapacity, once, peak, twice
 from bulkhead.preflight.cluster import Cluster
 
 # With these variables an operator can give a tier more than its share.

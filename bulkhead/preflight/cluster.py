@@ -6,12 +6,12 @@ from functools import cached_property, partial
 from typing import Any
 
 from bulkhead.config._command_line import CommandLine
-from bulkhead.config.application import Application, parse
-from bulkhead.config.defaults import beside
+from bulkhead.config.capacity.sizes import HostCapacity, nodes_of
+from bulkhead.config.description.application import Application, parse
+from bulkhead.config.description.defaults import beside
 from bulkhead.config.environment import Volume
 from bulkhead.config.problem import Origin, Problem, origin_unknown, place
 from bulkhead.config.schema import plain, problems_with
-from bulkhead.config.sizes import HostCapacity, nodes_of
 from bulkhead.config.tiers import TIERS
 from bulkhead.preflight.plays import Play, hosts_of
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from bulkhead.config.extensions import is_known, nearest
+from bulkhead.config.description.extensions import is_known, nearest
 from bulkhead.config.problem import Problem
 from bulkhead.preflight.cluster import Cluster
 

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from bulkhead.config import inventory_files, places, secrets_file, uploads
+from bulkhead.config import places, secrets_file, uploads
 from bulkhead.config.places import (
     FILES,
     INSTALLED,
@@ -22,6 +22,7 @@ from bulkhead.config.places import (
     project,
 )
 from bulkhead.config.problem import listed
+from bulkhead.config.sources import inventory_files
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.projects import layout, light_lab
 
@@ -117,7 +118,7 @@ def _write_shared_hosts(state: Path, count: int, previous: str | None) -> None:
         and platform.machine() == uploads.ARCHITECTURE
         and (previous is None or f"{uploads.GROUP}:" in previous)
     )
-    groups = [uploads.GROUP] * has_store
+    groups = [uploads.GROUP] if has_store else []
     has_monitors = count > 1 and (previous is None or "monitors:" in previous)
     monitors = layout.monitors_for(hosts, described, *groups) if has_monitors else []
     (directory / "hosts.yml").write_text(layout.hosts_file(hosts, described, monitors, groups))

@@ -7,9 +7,10 @@ from typing import Any
 
 import yaml
 
-from bulkhead.config import memory, sizes, uploads
+from bulkhead.config import uploads
 from bulkhead.config.backup_hosts import COPIES_ON_DATABASE_HOSTS
-from bulkhead.config.defaults import completed
+from bulkhead.config.capacity import memory, sizes
+from bulkhead.config.description.defaults import completed
 
 HOST_COUNTS = (1, 3)
 # An optional tier, and the fields of a description that need it.

@@ -13,12 +13,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from bulkhead.config import inventory, site
-from bulkhead.config.ansible_values import Verbatim, first_template
-from bulkhead.config.applications import vault_name
 from bulkhead.config.inventory import _Select
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets import APPLICATION_SECRETS
 from bulkhead.config.secrets_file import SecretsFile
+from bulkhead.config.sources.ansible_values import Verbatim, first_template
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.application.service_environment import fits
 from bulkhead.projects.files import secrets_path
@@ -64,10 +63,10 @@ def set_secret(name: str, *, select: _Select | None = None) -> None:
     if re.match(rf"""\s*(export )?{re.escape(name)}=|(["']).*\2$""", value):
         print(f"WARNING: the value of {name} has its name or quotes, which are kept.", file=sys.stderr)
     value = Verbatim(value) if first_template(value) else value
-    parent = vault_name(APPLICATION_SECRETS, own.suffix)
+    parent = own.footprint.identifier(APPLICATION_SECRETS)
     change: dict[str, object] = {parent: (file.values.get(parent) or {}) | {name: value}}
     if name == site.LOGIN_VARIABLE:
-        change = {vault_name(name, own.suffix): value}
+        change = {own.footprint.identifier(name): value}
     file.completed(file.values | change, vault=False).save()
     command = "bulkhead converge" if name == site.LOGIN_VARIABLE else own.command_line("deploy")
     print(streams.typed_again(f"Set {name} in {file.path}. To apply it, run: {command}"))

@@ -10,7 +10,7 @@ from bulkhead.terminal import screen
 
 if TYPE_CHECKING:
     from bulkhead.config.inventory import _Select
-    from bulkhead.status.view import View
+    from bulkhead.status.report import View
 
 
 def see(select: _Select | None = None) -> View:

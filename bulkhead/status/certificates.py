@@ -130,7 +130,7 @@ def _report(judge: Judge, rows: list[Certificate], now: datetime) -> None:
     first = min(rows, key=lambda row: row.expires)
     plural = first.kind != CA and len(rows) > 1
     hint = judge.converge("site")
-    name = f"the certificate{'s' * plural} of {listed(row.host for row in rows)}"
+    name = f"the certificate{'s' if plural else ''} of {listed(row.host for row in rows)}"
     if first.kind == CA:
         name = f"the CA certificate ({first.subject})"
         hint = f"renew the CA (docs/certificates.md), then run: {hint}"
@@ -144,5 +144,5 @@ def _report(judge: Judge, rows: list[Certificate], now: datetime) -> None:
         judge.report(code, hosts, f"{name} expired on {date}: new TLS connections fail", hint)
     else:
         code = Code.ca_expiring if first.kind == CA else Code.certificate_expiring
-        message = f"{name} expire{'s' * (not plural)} in {duration(seconds)}, on {date}"
+        message = f"{name} expire{'' if plural else 's'} in {duration(seconds)}, on {date}"
         judge.report(code, hosts, message, hint)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bulkhead.config.ansible_values import first_template
+from bulkhead.config.description.own_settings import converged_fields, differing, own_settings
 from bulkhead.config.inventory import Host
-from bulkhead.config.own_settings import converged_fields, differing, own_settings
 from bulkhead.config.problem import listed
+from bulkhead.config.sources.ansible_values import first_template
 from bulkhead.node.application.service_environment import digests
 from bulkhead.status import operations
 from bulkhead.status.codes import Code

@@ -21,7 +21,7 @@ from bulkhead.cluster import (
 from bulkhead.cluster.connections import Connections
 from bulkhead.config import fence
 from bulkhead.config.inventory import Host, Inventory, VirtualAddress
-from bulkhead.config.tiers import TIERS, tiers_of, unit_of
+from bulkhead.config.tiers import TIERS, tiers_of
 from bulkhead.errors import CommandError, Error, LateError, SettingsError, TimedOutError, UnreachableError
 from bulkhead.node import probes
 from bulkhead.status import outside
@@ -184,7 +184,7 @@ def _request_for(inventory: Inventory, host: Host) -> Request:
     request.services += [unit for record in records for unit in record.units]
     for tier in CATALOG:
         tier.request(request)
-    request.services = [unit_of(unit, inventory.suffix) for unit in request.services]
+    request.services = [inventory.footprint.unit(unit) for unit in request.services]
     request.parts, request.services = [*dict.fromkeys(request.parts)], [*dict.fromkeys(request.services)]
     return request
 

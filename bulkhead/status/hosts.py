@@ -13,7 +13,6 @@ from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import NOT_INSTALLED, HostFacts
 from bulkhead.status.judge import UNKNOWN, Judge
 from bulkhead.status.tiers.databases import members as database
-from bulkhead.status.tiers.databases.tier import PGBOUNCER
 
 # Services that start only when a majority of this group runs them.
 NEEDS_MAJORITY = {"rabbitmq-server.service": "brokers", "etcd.service": "databases"}
@@ -95,7 +94,7 @@ def releases(judge: Judge) -> tuple[Releases, ...]:
         rollback, releases = judge.command_line("rollback"), judge.command_line("releases")
         hint = f"{rollback}   # or choose a release for all: {releases}"
         if len(live := current - {None}) == 1:  # the others are new or rebuilt
-            hint = judge.command_line("deploy", live.pop())
+            hint = judge.command_line("deploy", str(live.pop()))
         judge.report(Code.release_mismatch, judge.environment, f"hosts run different releases: {hosts}", hint)
     return tuple(rows)
 
@@ -157,7 +156,7 @@ def _unjoined_units(judge: Judge, host: str) -> list[str]:
 
 def _code(judge: Judge, node: HostFacts, services: Iterable[str], default: Code) -> Code:
     """The code for these services. Without PgBouncer on the primary, the application has no database."""
-    is_outage = PGBOUNCER in services and database.leader_of(judge) == node.host
+    is_outage = database.PGBOUNCER in services and database.leader_of(judge) == node.host
     return Code.pgbouncer_down if is_outage else default
 
 

@@ -12,10 +12,8 @@ from typing import Any
 
 from bulkhead.cluster.connections import ssh_command
 from bulkhead.config._command_line import CommandLine
-from bulkhead.config.applications import qualified
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
-from bulkhead.config.tiers import unit_of
 from bulkhead.status import codes
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Facts, HostFacts
@@ -121,7 +119,7 @@ class Judge:
     def pools(self) -> dict[str, Any]:
         """The application's pools, by their names on the load balancers."""
         pools = self.inventory.application.get("pools", {})
-        return {qualified(name, self.inventory.suffix): pool for name, pool in pools.items()}
+        return {self.inventory.footprint.pool(name): pool for name, pool in pools.items()}
 
     def nodes(self, group: str) -> list[HostFacts]:
         """The group's hosts that were probed: `bulkhead queues` skips some."""
@@ -160,7 +158,7 @@ class Judge:
         return f"{ssh_command(self.inventory.host(host))} {command}"
 
     def journal(self, host: str, unit: str) -> str:
-        return f"bulkhead logs {host} --unit {unit_of(unit, self.inventory.suffix)}"
+        return f"bulkhead logs {host} --unit {self.inventory.footprint.unit(unit)}"
 
     def patronictl(self, host: str, arguments: str = "list") -> str:
         return self.on(host, f"sudo patronictl {arguments}")

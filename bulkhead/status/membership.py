@@ -91,7 +91,7 @@ def _report_missing_replicas(judge: Judge) -> None:
         for name in running[: max(0, needed)]:
             lacking.setdefault(name, []).append(queue.name)
     for name, queues in lacking.items():
-        message = f"{name} has no replica of the queue{'s' * (len(queues) > 1)} {listed(queues)}"
+        message = f"{name} has no replica of the queue{'s' if len(queues) > 1 else ''} {listed(queues)}"
         judge.report(Code.queue_replica_missing, name, message, f"bulkhead host.add {name}")
 
 

@@ -109,7 +109,7 @@ def public_name(inventory: Inventory, address: str) -> str:
 
 def public_names(inventory: Inventory) -> list[str]:
     """Every name and address under which clients reach the site, the main one first. No wildcards."""
-    addresses = [] if inventory.suffix else inventory.public_addresses
+    addresses = inventory.public_addresses if inventory.footprint.is_first else []
     names = map(str, inventory.variables.get("public_names") or ())
     return [*(name for name in names if not name.startswith("*")), *addresses]
 

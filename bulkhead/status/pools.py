@@ -79,14 +79,14 @@ def _check_pools(judge: Judge, pools: list[Pool], by_balancer: Seen) -> None:
         names = [pool.name for pool in affected]
         hint = _recovery_hint(judge, affected[0], balancers[0])
         if count:
-            message = f"{subject} {count} healthy server{'s' * (count > 1)}{where}, minimum {minimum}"
+            message = f"{subject} {count} healthy server{'s' if count > 1 else ''}{where}, minimum {minimum}"
             judge.report(Code.pool_degraded, names, message, hint)
         else:
             judge.report(Code.pool_down, names, f"{subject} no healthy server{where}: users get errors", hint)
 
 
 def _label(pools: list[Pool]) -> str:
-    return f"pool{'s' * (len(pools) > 1)} {listed(pool.name for pool in pools)}"
+    return f"pool{'s' if len(pools) > 1 else ''} {listed(pool.name for pool in pools)}"
 
 
 def _check_servers(judge: Judge, pools: list[Pool]) -> None:

@@ -22,10 +22,10 @@ from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Finding, Judge
 from bulkhead.status.render import closing, verdict
+from bulkhead.status.report import as_json, exit_code_of
 from bulkhead.status.tiers.brokers import members, queues
 from bulkhead.status.tiers.brokers.screen import broker_table, consumers, oldest, queue_state
 from bulkhead.status.tiers.workers import consumers as workers
-from bulkhead.status.view import as_json, exit_code_of
 from bulkhead.status.widgets import QUIET, columns, number, rate, section
 from bulkhead.terminal import screen
 

@@ -10,8 +10,8 @@ from rich.text import Text
 from bulkhead.status import _causes
 from bulkhead.status.codes import NOTICE
 from bulkhead.status.judge import Finding
+from bulkhead.status.report import View
 from bulkhead.status.tiers.catalog import CATALOG
-from bulkhead.status.view import View
 from bulkhead.status.widgets import (
     BAD,
     QUIET,
@@ -101,7 +101,7 @@ def headline(findings: tuple[Finding, ...]) -> str:
     if not problems:
         return "NO PROBLEMS FOUND, BUT SOME CHECKS TIMED OUT"
     title = "1 PROBLEM" if problems == 1 else f"{problems} PROBLEMS"
-    return title + ", CLIENTS AFFECTED" * any(finding.outage for finding in findings)
+    return title + (", CLIENTS AFFECTED" if any(finding.outage for finding in findings) else "")
 
 
 def _finding(finding: Finding) -> list[RenderableType]:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from bulkhead.status.pools import Pool, Seen
-    from bulkhead.status.view import View
+    from bulkhead.status.report import View
 
 Part = Callable[[Settings], object]  # a function of bulkhead/node, which the probe calls on the host
 Fields = dict[str, Any]

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 def plural(count: int, noun: str) -> str:
     """`1 host`, `2 hosts`."""
-    return f"{count} {noun}{'s' * (count != 1)}"
+    return f"{count} {noun}{'s' if count != 1 else ''}"
 
 
 def printable(text: str) -> str:

@@ -24,13 +24,13 @@ from ansible.vars.hostvars import HostVars
 
 from bulkhead.cluster import recording
 from bulkhead.config import applications, project_file
-from bulkhead.config.ansible_scope import scope
-from bulkhead.config.ansible_values import is_secret
 from bulkhead.config.environment import Environment, HostVariables, LoadBalancer
-from bulkhead.config.inventory_files import own_files
 from bulkhead.config.places import FILES
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.secrets import NAMES as SECRET_NAMES
+from bulkhead.config.sources.ansible_scope import scope
+from bulkhead.config.sources.ansible_values import is_secret
+from bulkhead.config.sources.inventory_files import own_files
 from bulkhead.config.tiers import TIERS
 from bulkhead.node.probes.converged import digest
 from bulkhead.preflight import play_inputs

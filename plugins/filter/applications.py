@@ -8,7 +8,8 @@ from typing import Any
 from jinja2 import pass_context
 
 from bulkhead.config import applications
-from bulkhead.config.defaults import completed
+from bulkhead.config._footprint import Footprint
+from bulkhead.config.description.defaults import completed
 from bulkhead.config.schema import plain
 from bulkhead.config.tiers import application_units
 
@@ -17,6 +18,12 @@ from bulkhead.config.tiers import application_units
 def in_scope(context: Any, variable: str) -> Any:
     """The variable's value for the application that `application_scope` names."""
     return applications.OVERLAY[variable](applications.Entry(context[applications.SCOPE], context))
+
+
+def footprint(application: Any, name: str) -> Any:
+    """A unit, path or port of the application with this description or suffix."""
+    of = Footprint.of_suffix if isinstance(application, str) else Footprint.of
+    return getattr(of(plain(application)), name)
 
 
 def application_names(entries: Any, *, removed: bool = False) -> list[str]:
@@ -30,5 +37,12 @@ def with_additional(first: Any, entries: Any) -> list[dict[str, Any]]:
 
 class FilterModule:
     def filters(self) -> dict[str, Callable[..., Any]]:
-        functions = (in_scope, with_additional, application_names, application_units, applications.has_cache)
+        functions = (
+            in_scope,
+            footprint,
+            with_additional,
+            application_names,
+            application_units,
+            applications.has_cache,
+        )
         return {function.__name__: function for function in functions}

@@ -14,16 +14,17 @@ from ansible import constants
 from ansible.errors import AnsibleFilterError
 from jinja2 import pass_context
 
-from bulkhead.config import ceiling, places, shape
+from bulkhead.config import places, shape
 from bulkhead.config.applications import SCOPE, descriptions
-from bulkhead.config.defaults import beside, completed
-from bulkhead.config.host_variables import values_of
+from bulkhead.config.capacity import ceiling
+from bulkhead.config.capacity.memory import APPLICATION, divide
+from bulkhead.config.capacity.sizes import BEAT_MEGABYTES, HostCapacity, nodes_of, peak
+from bulkhead.config.description.defaults import beside, completed
 from bulkhead.config.logins import previous_logins
-from bulkhead.config.memory import APPLICATION, divide
 from bulkhead.config.places import project_script
 from bulkhead.config.schema import plain
 from bulkhead.config.site import project_page
-from bulkhead.config.sizes import BEAT_MEGABYTES, HostCapacity, nodes_of, peak
+from bulkhead.config.sources.host_variables import values_of
 from bulkhead.config.tiers import TIERS
 
 # By host, with the `hostvars` that they are from. Reading them takes milliseconds.

@@ -9,8 +9,8 @@ from ansible.errors import AnsibleFilterError
 from jinja2 import pass_context
 
 from bulkhead.config import firewall
-from bulkhead.config.host_variables import values_of
 from bulkhead.config.schema import plain
+from bulkhead.config.sources.host_variables import values_of
 from bulkhead.config.tiers import TIERS
 
 OWN_ADDRESSES = ("node_address", "node_address_ipv6")

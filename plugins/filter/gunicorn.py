@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from bulkhead.config.files import Media
+from bulkhead.config.description.files import Media
 from bulkhead.config.schema import plain
 
 # Fields for the pool's instances. The load balancers use the others.

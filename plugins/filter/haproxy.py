@@ -14,7 +14,7 @@ from typing import Any
 from ansible.errors import AnsibleFilterError
 
 from bulkhead.config.applications import qualified, suffix_of
-from bulkhead.config.balancing import haproxy_internal_connections, haproxy_max_connections
+from bulkhead.config.capacity.balancing import haproxy_internal_connections, haproxy_max_connections
 from bulkhead.config.tiers import TIERS
 from bulkhead.node.application.health import host_header
 from bulkhead.preflight.certificates import problems_of_pair

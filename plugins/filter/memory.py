@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from bulkhead.config.ceiling import Limits
+from bulkhead.config.capacity.ceiling import Limits
 from bulkhead.node import probes
 from bulkhead.node.application.memory_use import ALL, DROP_IN, PIN, PINS, UNITS, memory_use, slice_of
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from ansible.errors import AnsibleFilterError
 
-from bulkhead.config import extensions
+from bulkhead.config.description import extensions
 
 ITERATIONS = 4096  # PostgreSQL's default (scram_iterations)
 NO_LESS_THAN_PRIMARY = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from bulkhead.config.background import copies
+from bulkhead.config.description.background import copies
 from bulkhead.node.application.timetable import timetable
 
 _FIELDS = ("command", "memory_megabytes", "drain_deadline_seconds")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from bulkhead.config.derived_settings import derived_settings, direct_settings
-from bulkhead.config.own_settings import converged_fields, own_settings
+from bulkhead.config.description.derived_settings import derived_settings, direct_settings
+from bulkhead.config.description.own_settings import converged_fields, own_settings
 from bulkhead.node.application import service_environment
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from ansible.plugins.lookup import LookupBase
 
-from bulkhead.config.ansible_scope import _VARIABLES_OF, scope
+from bulkhead.config.sources.ansible_scope import _VARIABLES_OF, scope
 
 DOCUMENTATION = """
     name: per_application

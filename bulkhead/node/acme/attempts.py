@@ -74,12 +74,12 @@ class History:
 
     def after_failure(self, now: float, error: lego.LegoError, load_balancers: int) -> History:
         delay = min(FIRST_DELAY_SECONDS * load_balancers * 2**self.failures, MAX_DELAY_SECONDS)
-        validations = (*self.failed_validations, *[now] * error.validated)[-FAILED_VALIDATIONS_PER_HOUR:]
+        validations = (*self.failed_validations, now) if error.validated else self.failed_validations
         since = self.failing_since or now
         failed = replace(
             self,
             attempted_at=now,
-            failed_validations=validations,
+            failed_validations=validations[-FAILED_VALIDATIONS_PER_HOUR:],
             failing_since=since,
             cause=CA,
             error=str(error),

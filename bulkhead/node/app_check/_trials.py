@@ -59,7 +59,7 @@ def _storages() -> Iterator[_Trial]:
             if isinstance(field, file_field):
                 fields.setdefault(id(field.storage), []).append(field)
     for first, *others in fields.values():
-        more = f" and {len(others)} more" * bool(others)
+        more = f" and {len(others)} more" if others else ""
         yield _Trial(f"storage of {first}{more}", partial(_use_storage, first.storage))
 
 

@@ -41,12 +41,12 @@ def addresses(site: Site) -> Iterator[Finding]:
     unknown = _unresolved({host for host in hosts.values() if not _defect(site, host)})
     for value, host in hosts.items():
         defect = _defect(site, host)
-        if not (reason := defect or "does not resolve" * (host in unknown)):
+        if not (reason := defect or ("does not resolve" if host in unknown else "")):
             continue
         if host in site.names:
             yield Finding("address", value.path, f"{value.path} {reason}", f"Add DNS records for {host}.")
         elif SITE_SETTING.fullmatch(value.path):
-            address = "https://" * ("://" in value.text) + next(iter(site.names), "YOUR_DOMAIN")
+            address = ("https://" if "://" in value.text else "") + next(iter(site.names), "YOUR_DOMAIN")
             message = f"{value.path} {reason}, so links to the site are broken"
             yield Finding("site_address", value.path, message, value.assign(f'"{address}"'), bool(defect))
         elif "," not in host:
@@ -106,10 +106,10 @@ def mail(site: Site) -> Iterator[Finding]:
     backend, host = str(site.get(paths[0]) or ".smtp."), str(site.get(paths[1]) or "localhost")
     sends_mail = site.has_app("django.contrib.auth") or any("MAIL" in value.path for value in site.values)
     if sink := re.search(r"\.(console|dummy|locmem|filebased)\.", backend):
-        leak = ", and password reset links end up in the logs" * (sink[1] == "console")
+        leak = ", and password reset links end up in the logs" if sink[1] == "console" else ""
         yield Finding("mail", paths[0], f"{paths[0]} sends no mail{leak}", in_overlay(fix))
     elif ".smtp." in backend and sends_mail and not (LOCAL.fullmatch(host) and _has_local_relay()):
-        reason = _defect(site, host) or "does not resolve" * bool(_unresolved([host]))
+        reason = _defect(site, host) or ("does not resolve" if _unresolved([host]) else "")
         if reason:
             yield Finding("mail", paths[1], f"{paths[1]} {reason}, so sending mail fails", in_overlay(fix))
 

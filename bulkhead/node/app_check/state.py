@@ -23,13 +23,15 @@ VALKEY = '{"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION":
 def _scope(site: Site, alias: str) -> str:
     """What a cache belongs to, or "" if it is shared."""
     backend = str(site.get(f"CACHES.{alias}.BACKEND")).lower()
-    return "process" if "locmem" in backend else "host" * ("filebased" in backend and site.host_count > 1)
+    if "locmem" in backend:
+        return "process"
+    return "host" if "filebased" in backend and site.host_count > 1 else ""
 
 
 def sessions(site: Site) -> Iterator[Finding]:
     engine, alias = str(site.get("SESSION_ENGINE")).rpartition(".")[2], site.get("SESSION_CACHE_ALIAS")
     fix = in_overlay(DATABASE_SESSIONS)
-    scope = _scope(site, alias) if engine.startswith("cache") else "service" * (engine == "file")
+    scope = _scope(site, alias) if engine.startswith("cache") else {"file": "service"}.get(engine, "")
     if scope:
         effect = (
             "a session outlives its logout" if engine == "cached_db" else "users are logged out at random"

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from bulkhead.node.build_release import packages
+from bulkhead.node.build_release import tools
 from bulkhead.node.build_release.steps import run, say
 
 REQUIREMENTS = Path("/usr/local/lib/bulkhead/conda-requirements.txt")  # role builder
@@ -39,7 +39,7 @@ def program(
     """The directory with the package. A builder installs the newest matching version once, and keeps it."""
     prefix = home / "conda" / f"{package}-{version}"
     prefix.parent.mkdir(exist_ok=True)
-    with packages.alone(home / "conda.lock"):
+    with tools.alone(home / "conda.lock"):
         if (prefix / "complete").exists():
             return prefix
         say(f"{package} {version}: installing it from conda-forge, once")
@@ -70,7 +70,7 @@ def _installer(home: Path, environment: Mapping[str, str]) -> Path:
     target = home / "conda" / f"installer-{hashlib.sha256(REQUIREMENTS.read_bytes()).hexdigest()[:12]}"
     if not (target / "complete").exists():
         options = ["--quiet", "--upgrade", "--require-hashes", "--only-binary=:all:", f"--target={target}"]
-        command = [*packages.pip(home), "install", *options, f"--requirement={REQUIREMENTS}"]
+        command = [*tools.pip(home), "install", *options, f"--requirement={REQUIREMENTS}"]
         run("conda-forge", command, environment, home, name="pip install py-rattler")
         (target / "complete").touch()
     (target / "install.py").write_text(INSTALL)

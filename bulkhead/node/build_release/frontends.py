@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from bulkhead.node.build_release import conda, packages
+from bulkhead.node.build_release import conda, tools
 from bulkhead.node.build_release.access import access
 from bulkhead.node.build_release.hints import missing
 from bulkhead.node.build_release.steps import run
@@ -101,7 +101,7 @@ def build(home: Path, order: Mapping[str, Any], application: Path, environment: 
 
 def _install_manager(home: Path, package: str, environment: Mapping[str, str]) -> Path:
     prefix = home / "package-managers" / package.replace("/", "-")
-    with packages.alone(home / "package-managers.lock"):
+    with tools.alone(home / "package-managers.lock"):
         if not (prefix / "complete").exists():
             prefix.mkdir(parents=True, exist_ok=True)
             run("front end", ["npm", "install", f"--prefix={prefix}", package], environment, prefix, _hint)

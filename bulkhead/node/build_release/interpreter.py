@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
-from bulkhead.node.build_release import conda, packages
+from bulkhead.node.build_release import conda, tools
 from bulkhead.node.build_release.steps import run
 
 UNUSED = (
@@ -29,7 +29,7 @@ os.environ.setdefault("TERMINFO_DIRS", "/usr/share/terminfo")
 def chosen(home: Path, wanted: str, environment: Mapping[str, str]) -> Path:
     """The interpreter for `application.python`."""
     if f"{platform.python_version()}.".startswith(f"{wanted}.") or not wanted:
-        return packages.DEBIAN_PYTHON
+        return tools.DEBIAN_PYTHON
     # Not the free-threaded build, for which few packages have wheels.
     minor = int(wanted.split(".")[1])
     build = "*_cpython" if minor < 13 else f"*_cp3{minor}"
@@ -49,13 +49,13 @@ def _prepare(prefix: Path) -> None:
     library = next(prefix.glob("lib/python3.*/os.py")).resolve().parent
     (library / "sitecustomize.py").write_text(SITE)
     # The bundled bytecode depends on file timestamps, which releases do not keep.
-    command = [str(prefix / "bin/python3"), *packages.COMPILE, "-f", str(library)]
+    command = [str(prefix / "bin/python3"), *tools.COMPILE, "-f", str(library)]
     subprocess.run(command, stdout=subprocess.DEVNULL, env={"PYTHONHASHSEED": "0"}, check=False)
 
 
 def bundle(interpreter: Path, tree: Path, environment: Mapping[str, str]) -> None:
     """Copies an interpreter from conda-forge into the release, and points its environment there."""
-    if interpreter == packages.DEBIAN_PYTHON:
+    if interpreter == tools.DEBIAN_PYTHON:
         return
     prefix, copy = interpreter.parents[1], tree / "python"
     run("copy", ["cp", "--archive", "--reflink=auto", str(prefix), str(copy)], environment, tree)

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node.build_release import frontends, interpreter, packages, settings
+from bulkhead.node.build_release import frontends, interpreter, locks, packages, settings, tools
 from bulkhead.node.build_release.access import access
 from bulkhead.node.build_release.archive import EPOCH, pack
 from bulkhead.node.build_release.hints import of_command
@@ -69,7 +69,7 @@ def _build_in(home: Path, order: Mapping[str, Any], tree: Path) -> dict[str, Any
     for directory in writable:
         shutil.rmtree(directory)
     frontends.clean(order, tree / "app")
-    packages.compile_all(tree / "app", environment, tree / "venv/bin/python")
+    tools.compile_all(tree / "app", environment, tree / "venv/bin/python")
     manifest = {**this_platform(), "application": order["application"], "id": order["id"]}
     (tree / "release.json").write_text(json.dumps(manifest, indent=2, sort_keys=True) + "\n")
     packed = pack(tree, copy, home / f"{order['id']}.tar.zst", environment)
@@ -98,7 +98,7 @@ def lock(order: Mapping[str, Any]) -> str:
             credentials += extracted
         environment = access(secrets, credentials, _environment(home))
         python = interpreter.chosen(home, order.get("python", ""), environment)
-        result = packages.resolve(home, wanted, source / order["directory"], source, environment, python)
+        result = locks.resolve(home, wanted, source / order["directory"], source, environment, python)
     finally:
         shutil.rmtree(source, ignore_errors=True)
     cached.parent.mkdir(exist_ok=True)
@@ -111,7 +111,7 @@ def lock(order: Mapping[str, Any]) -> str:
 def python_version(order: Mapping[str, Any]) -> str:
     """The full version for `application.python`. Installs it if necessary."""
     environment = access(order.get("secrets", {}), (), _environment(Path.home()))
-    return packages.version_of(interpreter.chosen(Path.home(), order["python"], environment))
+    return tools.version_of(interpreter.chosen(Path.home(), order["python"], environment))
 
 
 def _environment(home: Path) -> dict[str, str]:
@@ -160,11 +160,11 @@ def _install(
     """Installs the packages and returns notes for the operator."""
     debian, secrets = order.get("debian", []), order.get("secrets", {})
     text, credentials = separated(order.get("lock", ""), secrets)
-    locked = packages.parse(text)
+    locked = locks.parse(text)
     key = [*locked.options, *locked.hashed, *locked.direct, *debian]
     if "lock" not in order:  # from 0.1.0
         file = source / order["requirements"]
-        locked, key = packages.Lock(hashed=(f"--requirement {file}",)), list(_texts(file))
+        locked, key = locks.Lock(hashed=(f"--requirement {file}",)), list(_texts(file))
     else:
         (target.parent / "requirements.txt").write_text(text)
     with_secrets = access(secrets, credentials, environment)

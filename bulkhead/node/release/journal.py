@@ -44,7 +44,9 @@ def without_frames(lines: Sequence[str]) -> list[str]:
         last = frames[-1] if frames else 0
         if own := [i for i in frames[:-1] if own_place(indented[i])]:
             kept += indented[own[-1] : frames[frames.index(own[-1]) + 1]]
-        kept += indented[last:] + [line] * bool(line)
+        kept += indented[last:]
+        if line:
+            kept.append(line)
         indented = []
     return kept
 

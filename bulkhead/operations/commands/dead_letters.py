@@ -126,4 +126,4 @@ def _add_row(table: Table, *cells: str) -> None:
 
 
 def _count(number: int) -> str:
-    return f"{number} dead letter{'s' * (number != 1)}"
+    return f"{number} dead letter{'s' if number != 1 else ''}"

@@ -60,7 +60,9 @@ def operate(operation: Operation, connections: Connections, request: RecoverRequ
     if not request.database_only:
         playbooks.check()
     # With an absolute time, so that a repeated command restores the same one.
-    name = NAME + (f" --to '{moment.typed}'" if moment else "") + " --database-only" * request.database_only
+    name = f"{NAME} --to '{moment.typed}'" if moment else NAME
+    if request.database_only:
+        name += " --database-only"
     name += f" --revision {request.revision}" if request.revision else ""
     operation = replace(operation, name=name, kind=NAME)
     recovery = Recovery(operation, connections, request, moment)
@@ -211,9 +213,9 @@ class Recovery:
             recover_volumes(self._operation, self._connections, actions, at)
 
     def _application(self, inventory: Inventory) -> None:
-        connections = self._connections
+        connections, is_first = self._connections, inventory.footprint.is_first
         self._stage(f"Deploy {inventory.application_name if inventory.has_several else 'the application'}")
-        revision = None if inventory.suffix else self._request.revision
+        revision = self._request.revision if is_first else None
         hosts = [*inventory.hosts("app_servers"), *inventory.hosts("workers")]
         nodes = facts.probe_hosts(inventory, connections, hosts, patient=True).values()
         running = {node.release.current if node.release else None for node in nodes if not node.unreachable}
@@ -222,11 +224,11 @@ class Recovery:
         if is_current and not revision:
             self._say(f"Release {listed(sorted(map(str, running)))} is already live.")
             return
-        if inventory.suffix and live is None:  # its database is empty
+        if not is_first and live is None:  # its database is empty
             self._say(f"It had no release at that time. Run: {inventory.command_line('deploy')}")
             return
         release = _release(inventory, connections, self._operation, live, revision)
-        if running == {None} and not inventory.suffix and inventory.hosts("load_balancers"):
+        if running == {None} and is_first and inventory.hosts("load_balancers"):
             # New load balancers start one at a time, so the first has all addresses. No client notices.
             home = Operation(inventory.cluster, "lb.failback", yes=True)
             failover.operate(home, connections, move.home, drain_deadline="5")

@@ -70,7 +70,9 @@ def _model(call: ast.Call) -> str:
 
 def _risks(call: ast.Call) -> Iterator[str]:
     kind = _kind(call)
-    subject = _model(call) + f".{_text(_argument(call, 1, 'name', 'old_name'))}" * kind.endswith("Field")
+    subject = _model(call) + (
+        f".{_text(_argument(call, 1, 'name', 'old_name'))}" if kind.endswith("Field") else ""
+    )
     if kind in RISKS:
         yield RISKS[kind].format(subject)
     elif kind == "RunSQL":

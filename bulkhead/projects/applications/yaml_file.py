@@ -8,7 +8,8 @@ from pathlib import Path
 
 import yaml
 
-from bulkhead.config import inventory_files, places
+from bulkhead.config import places
+from bulkhead.config.sources import inventory_files
 from bulkhead.errors import SettingsError
 
 

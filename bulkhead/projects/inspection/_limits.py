@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from bulkhead.config.pools import HttpPool
-from bulkhead.config.queues import Queue
+from bulkhead.config.description.pools import HttpPool
+from bulkhead.config.description.queues import Queue
 from bulkhead.projects.inspection.commands import Command, of_project
 from bulkhead.projects.inspection.description import Description
 from bulkhead.projects.inspection.layout import ASIDE, HERE, Layout

@@ -98,7 +98,8 @@ def _packages(settings: Settings, description: Description) -> None:
         names for _, text in _texts(layout, "Dockerfile*", "*.Dockerfile") for names in _APT.findall(text)
     ]
     names = re.findall(r"(?<!\S)([a-z0-9][a-z0-9+.-]+)(?:=\S+)?(?!\S)", " ".join(lists))
-    names += ["gdal-bin"] * database.is_spatial(settings)
+    if database.is_spatial(settings):
+        names.append("gdal-bin")
     packages = [*application.get("packages", Line([])).value, *filter(_PROGRAMS.fullmatch, names)]
     if packages:
         application["packages"] = Line(list(dict.fromkeys(packages)))

@@ -6,7 +6,7 @@ import ast
 import re
 from typing import NamedTuple
 
-from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.environment import constant
 from bulkhead.projects.inspection.settings import Settings, Statement

@@ -7,8 +7,8 @@ import re
 from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
-from bulkhead.config.derived_settings import PROVIDED
-from bulkhead.config.extensions import is_known
+from bulkhead.config.description.derived_settings import PROVIDED
+from bulkhead.config.description.extensions import is_known
 from bulkhead.preflight.names import is_reserved
 from bulkhead.projects.inspection import (
     _limits,
@@ -113,7 +113,7 @@ def _explain_module(settings: Settings, module: str, description: Description) -
     if not (candidates := settings_candidates(layout)):
         return
     others = ", ".join(f"{name} ({reason})" for name, reason in candidates.items() if name != module)
-    choice = f" Other candidates: {others}. To use one, change the overlay's import." * bool(others)
+    choice = f" Other candidates: {others}. To use one, change the overlay's import." if others else ""
     description.remark(f"The settings are {module}, because {candidates.get(module)}.{choice}")
     if is_development(module) and not module.endswith("base"):
         description.remark("These look like DEVELOPMENT settings. Read them, and run: bulkhead app.check")
@@ -183,7 +183,7 @@ def _entries(layout: Layout, settings: Settings, description: Description) -> No
 def _build(settings: Settings, description: Description) -> None:
     """Adds the commands that generate files for the release."""
     layout, apps = settings.layout, settings.texts("INSTALLED_APPS")
-    steps = [["compilemessages"]] * layout.is_untranslated
+    steps = [["compilemessages"]] if layout.is_untranslated else []
     if "sass_processor" in apps:
         steps.append(["compilescss"])
     if "django_tailwind_cli" in apps:

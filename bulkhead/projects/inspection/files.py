@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 
-from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.config.filers import path_of
 from bulkhead.config.places import FILES
 from bulkhead.projects.inspection.description import Description, Line
@@ -121,7 +121,7 @@ def uploads(settings: Settings, description: Description) -> None:
         description.remark(f"These commands need a volume for uploads: {', '.join(commands[:MAX_USES])}.")
     if uses := [use for use in uses if use not in commands]:
         media["needs_directory"] = True
-        more = f", and {len(uses) - MAX_USES} more" * (len(uses) > MAX_USES)
+        more = f", and {len(uses) - MAX_USES} more" if len(uses) > MAX_USES else ""
         description.remark(
             "Uploads need a volume, because this code uses their directory: "
             f"{', '.join(uses[:MAX_USES])}{more}. "

@@ -7,7 +7,7 @@ import re
 from pathlib import PurePosixPath
 from typing import Any
 
-from bulkhead.config.frontends import NODE
+from bulkhead.config.description.frontends import NODE
 from bulkhead.node.build_release.frontends import LOCKS
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.layout import ASIDE, HERE, Layout

@@ -89,11 +89,12 @@ def _write_settings(layout: Layout, module: str, description: Description) -> No
             f"# The project derives other settings from these.\nwith overriding(\n{arguments}):\n    {load}"
         )
     assignments = "\n".join([*(f"{name} = {value}" for name, value in managed.items()), _COOKIES])
-    imports = "import os" + "\nimport re" * any("re.search" in statement for statement in after)
-    imports += "\nfrom urllib.parse import parse_qsl, unquote, urlsplit" * any(
-        "urlsplit(" in line for line in after
-    )
-    root = [_ROOT] * ("(_ROOT" in assignments)
+    imports = "import os"
+    if any("re.search" in statement for statement in after):
+        imports += "\nimport re"
+    if any("urlsplit(" in statement for statement in after):
+        imports += "\nfrom urllib.parse import parse_qsl, unquote, urlsplit"
+    root = [_ROOT] if "(_ROOT" in assignments else []
     text = "\n\n".join([_HEADER, imports, *before, *root, load, assignments, "\n".join(after)])
     description.application["overlay"] = Line(DIRECTORY)
     description.files[path_of(layout, MODULE)] = text.rstrip() + "\n"

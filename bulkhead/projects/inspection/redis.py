@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import re
 
-from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.settings import Settings
 

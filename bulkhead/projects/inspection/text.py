@@ -57,9 +57,8 @@ def _field(name: str, line: Line, indent: str) -> Iterator[str]:
     """One line, or one for each item if that is too long."""
     # Some texts need quotes inside brackets only.
     is_plain = isinstance(line.value, str) and re.fullmatch(r"[A-Za-z_][\w.]*:\w+", line.value)
-    inline = (
-        f"{indent}{'# ' * line.is_open}{name}: {line.value if is_plain else _flow(line.value)}{_note(line)}"
-    )
+    comment = "# " if line.is_open else ""
+    inline = f"{indent}{comment}{name}: {line.value if is_plain else _flow(line.value)}{_note(line)}"
     if len(inline) <= WIDTH or line.is_open or not isinstance(line.value, list | dict):
         yield inline
     elif isinstance(line.value, dict):
@@ -84,7 +83,7 @@ def _part(name: str, part: Lines, indent: str) -> Iterator[str]:
             yield from lines
             return
     is_open = all(line.is_open for line in part.values())
-    yield f"{indent}{'# ' * is_open}{name}:"
+    yield f"{indent}{'# ' if is_open else ''}{name}:"
     for key, line in part.items():
         text = f"- {key}" if is_list else f"{key}: {_flow(line.value)}"
         yield f"{indent}{'#   ' if is_open else '  # ' if line.is_open else '  '}{text}{_note(line)}"

@@ -6,8 +6,8 @@ import ast
 import re
 from collections.abc import Iterable, Iterator
 
-from bulkhead.config.ansible_values import is_secret
-from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.config.description.derived_settings import PROVIDED
+from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.node.app_check.addresses import EXAMPLE, LOCAL, SITE_SETTING
 from bulkhead.node.app_check.variables import DEVELOPMENT, STAGE, SWITCH
 from bulkhead.node.release.settings_check import IMPORT_PATH, is_own_key
@@ -104,7 +104,7 @@ def _hosts(variable: Variable, text: str) -> str:
     """The public names as the project reads them, because it may derive other settings from them."""
     default = variable.default if isinstance(variable.default, str) else ""
     if variable.name.endswith(("URL", "URI")) or "://" in default:
-        return f"https://{_FIRST}" + "/" * default.endswith("/")
+        return f"https://{_FIRST}" + ("/" if default.endswith("/") else "")
     if (
         variable.name.endswith(("DOMAIN", "NAME"))
         and variable.kind not in ("json", "list")

@@ -95,7 +95,8 @@ class Environment:
             return
         yield from ("base_operators:", f"  - name: {json.dumps(user)}", "    keys:")
         for key in keys:
-            yield f"      - {'!unsafe ' * ('{' in key)}{json.dumps(key, ensure_ascii=False)}"
+            tag = "!unsafe " if "{" in key else ""
+            yield f"      - {tag}{json.dumps(key, ensure_ascii=False)}"
 
     def _settings(self) -> Iterator[str]:
         yield from ("---", f"environment_name: {self.name}")

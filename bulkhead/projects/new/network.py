@@ -12,7 +12,7 @@ from typing import Any
 
 from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.ssh_settings import Route, route_to
-from bulkhead.config.defaults import completed
+from bulkhead.config.description.defaults import completed
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import JOURNAL_PORT, POOLS, TIERS
@@ -103,7 +103,9 @@ def internal_ports(
     application: Mapping[str, Any], *, has_monitors: bool = False, more_groups: Sequence[str] = ()
 ) -> dict[int, str]:
     """The TCP ports on which the application's tiers accept each other, and their purposes."""
-    groups = [*groups_for(application), *more_groups, "builders", *["monitors"] * has_monitors]
+    groups = [*groups_for(application), *more_groups, "builders"]
+    if has_monitors:
+        groups.append("monitors")
     pools = [pool["port"] for pool in completed(application)["pools"].values()]
     purposes = {JOURNAL_PORT.first: JOURNAL_PORT.purpose}
     for group in groups:

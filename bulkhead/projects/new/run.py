@@ -187,7 +187,7 @@ def _with_hosts(environment: Environment, hosts: Sequence[Host], *, yes: bool) -
         facts = survey.survey(hosts, connections, application)
         choices = network.candidates(facts, environment.network)
         memory = {name: {"node_memory_megabytes": own.memory_megabytes} for name, own in facts.items()}
-        groups = [uploads.GROUP] * _gets_object_store(environment, list(facts.values()))
+        groups = [uploads.GROUP] if _gets_object_store(environment, list(facts.values())) else []
         has_monitors = bool(monitors_for(memory, application, *groups))
         ports = network.internal_ports(application, has_monitors=has_monitors, more_groups=groups)
         addresses = network.first_connected(choices, hosts, connections, ports)

@@ -7,8 +7,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from bulkhead.config.ansible_values import is_secret
-from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.config.description.derived_settings import PROVIDED
+from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.errors import SettingsError
 from bulkhead.node.application.service_environment import fits
 

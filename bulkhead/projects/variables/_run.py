@@ -13,10 +13,10 @@ from typing import Any
 import yaml
 
 from bulkhead.config import applications, inventory
-from bulkhead.config.ansible_values import Verbatim, first_template
 from bulkhead.config.inventory import _Select
 from bulkhead.config.places import project
 from bulkhead.config.secrets import APPLICATION_SECRETS
+from bulkhead.config.sources.ansible_values import Verbatim, first_template
 from bulkhead.errors import SettingsError
 from bulkhead.projects import vault
 from bulkhead.projects.applications.yaml_file import YamlFile, defining
@@ -31,12 +31,16 @@ def operate(source: str | None, *, yes: bool, dry_run: bool, select: _Select | N
     variables = _read.variables(_content(source), source or "The input")
     own, secrets = inventory.load(select), vault.opened()
     plan = _plan.decide(variables, own.application, own.variables.get("application_environment") or ())
-    path = (applications.VARIABLE, own.application_name, "application") if own.suffix else ("application",)
+    path = (
+        ("application",)
+        if own.footprint.is_first
+        else (applications.VARIABLE, own.application_name, "application")
+    )
     file = defining(path[0])
     if file is None or not file.resolve().is_relative_to(project().resolve()):
         raise SettingsError("This project describes no application.", hint="Run: bulkhead app.inspect PATH")
     description = _described(YamlFile(file), path, plan, own.application)
-    parent = applications.vault_name(APPLICATION_SECRETS, own.suffix)
+    parent = own.footprint.identifier(APPLICATION_SECRETS)
     present = secrets.values.get(parent) or {}
     values = {name: Verbatim(text) if first_template(text) else text for name, text in plan.secrets.items()}
     edited = secrets.completed(secrets.values | {parent: present | values}, vault=False)

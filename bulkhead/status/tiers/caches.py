@@ -3,19 +3,17 @@ without a cache."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from rich.console import RenderableType
 
 from bulkhead.cluster import valkey
 from bulkhead.config.problem import listed
-from bulkhead.config.tiers import unit_of
 from bulkhead.node.caches import probe
 from bulkhead.node.caches.login import cache_login
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.judge import UNKNOWN, Judge
 from bulkhead.status.pools import Pool, Seen, in_roles, misplaced, pool_of
+from bulkhead.status.report import Cache
 from bulkhead.status.tier import TierStatus
 from bulkhead.status.units import byte_count
 from bulkhead.status.widgets import BAD, GOOD, columns, state_label
@@ -25,19 +23,9 @@ PRIMARY, REPLICA = "primary", "replica"
 CACHE = "valkey"  # and for the cache
 
 
-@dataclass(frozen=True)
-class Cache:
-    name: str
-    role: str
-    state: str
-    memory_bytes: int | None
-    memory_limit_bytes: int | None
-    is_healthy: bool
-
-
 def caches(judge: Judge) -> tuple[Cache, ...]:
     nodes = judge.nodes("caches")
-    rows = tuple(_row(node, unit_of(SERVER, judge.inventory.suffix)) for node in nodes)
+    rows = tuple(_row(node, judge.inventory.footprint.unit(SERVER)) for node in nodes)
     if nodes:
         _check_primary(judge, nodes)
         for node, row in zip(nodes, rows, strict=True):
@@ -82,7 +70,7 @@ def _check_primary(judge: Judge, nodes: list[HostFacts]) -> None:
 
 
 def _check_member(judge: Judge, node: HostFacts, row: Cache) -> None:
-    unit = unit_of(SERVER, judge.inventory.suffix)
+    unit = judge.inventory.footprint.unit(SERVER)
     if node.unreachable is not None or node.services.get(unit, "active") != "active":
         return  # already reported
     if node.cache is None:

@@ -22,7 +22,7 @@ from bulkhead.status.tiers.load_balancers import addresses
 from bulkhead.status.widgets import BAD, QUIET, columns, host_list, styled
 
 if TYPE_CHECKING:
-    from bulkhead.status.view import View
+    from bulkhead.status.report import View
 
 
 def _releases(rows: tuple[Releases, ...]) -> RenderableType:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from rich.console import RenderableType
 
 from bulkhead.cluster.garage import SERVE_ALONE, GarageMember
@@ -16,20 +14,13 @@ from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.judge import UNKNOWN, Judge
 from bulkhead.status.pools import Pool, Seen, pool_of, states_of
+from bulkhead.status.report import ObjectStore
 from bulkhead.status.tier import TierStatus
 from bulkhead.status.units import byte_count
 from bulkhead.status.widgets import BAD, GOOD, columns, state_label
 
 FACT, SERVER, BACK_END = "object_store", "garage.service", "uploads"
 _RECOVERY = "docs/disaster-recovery.md"
-
-
-@dataclass(frozen=True)
-class ObjectStore:
-    name: str
-    state: str
-    free_bytes: int | None
-    is_healthy: bool
 
 
 def object_stores(judge: Judge) -> tuple[ObjectStore, ...]:

@@ -14,7 +14,8 @@ from bulkhead.config.inventory import Inventory, load
 from bulkhead.operations.commands.drills.load import Load, everything
 from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.status.facts import gather
-from bulkhead.status.view import View, view
+from bulkhead.status.report import View
+from bulkhead.status.view import view
 from tests.scenario import wait_until
 
 BOOT_SECONDS = 60

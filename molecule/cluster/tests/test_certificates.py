@@ -10,7 +10,7 @@ from breaking import fail_back, on_node, ssh, status, wait_until_healthy
 from cryptography import x509
 
 from bulkhead.config.inventory import Inventory
-from bulkhead.status.view import OUTAGE
+from bulkhead.status.report import OUTAGE
 from tests.certificates import redated
 from tests.scenario import only_long, wait_until
 

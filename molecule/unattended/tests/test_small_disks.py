@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from bulkhead.config import inventory
 from bulkhead.errors import FailedError, RefusedError
 from bulkhead.status.outside import Connection, client_context
-from bulkhead.status.view import OUTAGE
+from bulkhead.status.report import OUTAGE
 from tests.lab_operator import STATE, bulkhead, container, on, status
 from tests.scenario import wait_until
 from tests.webhook import Webhook

@@ -22,7 +22,7 @@
 # With a shared user, a link among one application's static files could expose the requests of another.
 - name: Create the user of an additional application's nginx
   ansible.builtin.user:
-    name: "{{ gunicorn_application }}-www"
+    name: "{{ gunicorn_suffix | footprint('web_user') }}"
     group: www-data
     system: true
     home: /nonexistent

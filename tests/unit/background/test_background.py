@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from bulkhead.config.application import parse
-from bulkhead.config.background import PROCESS_DRAIN_SECONDS, needs_workers, services_of
-from bulkhead.config.processes import Process
+from bulkhead.config.description.application import parse
+from bulkhead.config.description.background import PROCESS_DRAIN_SECONDS, needs_workers, services_of
+from bulkhead.config.description.processes import Process
 from bulkhead.config.shape import database_connections
 from tests.unit.config.test_application import FORGE, QUEUE
 from tests.unit.config.test_preflight import World

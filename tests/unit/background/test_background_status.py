@@ -23,7 +23,8 @@ from bulkhead.operations.tiers.workers.cluster import Tier
 from bulkhead.status.facts import parse_node
 from bulkhead.status.host_facts import HostFacts, Release, TimerState
 from bulkhead.status.render import render
-from bulkhead.status.view import View, view
+from bulkhead.status.report import View
+from bulkhead.status.view import view
 
 # No brokers, and no queues.
 TIERS = {**HOSTS, "workers": ["worker1", "worker2"]}

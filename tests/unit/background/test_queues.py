@@ -38,8 +38,9 @@ from bulkhead.status import queue_screen as command
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts, HostFacts
 from bulkhead.status.render import render
+from bulkhead.status.report import DEGRADED, HEALTHY, OUTAGE, View
 from bulkhead.status.tiers.brokers.queues import stuck
-from bulkhead.status.view import DEGRADED, HEALTHY, OUTAGE, View, view
+from bulkhead.status.view import view
 
 LIMIT = 70
 

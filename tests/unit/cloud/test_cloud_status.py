@@ -19,7 +19,8 @@ from bulkhead.cluster.cloud_targets import Query, Targets
 from bulkhead.config.inventory import Inventory
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.render import render
-from bulkhead.status.view import View, view
+from bulkhead.status.report import View
+from bulkhead.status.view import view
 from tests.aws_emulator import Emulator
 from tests.unit.cloud.test_cloud_config import CLOUD
 

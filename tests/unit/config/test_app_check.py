@@ -2,7 +2,7 @@
 
 import pytest
 
-from bulkhead.config.checks import Checks
+from bulkhead.config.description.checks import Checks
 from bulkhead.errors import RefusedError
 from bulkhead.node.release.application import check_program
 from bulkhead.operations.tiers.application.checks import judge

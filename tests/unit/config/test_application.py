@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from bulkhead.config.application import Application, parse
+from bulkhead.config.description.application import Application, parse
 
 ROOT = Path(__file__).resolve().parents[3]
 SHARED = yaml.safe_load(

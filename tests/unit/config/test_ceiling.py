@@ -4,10 +4,10 @@ import itertools
 
 import pytest
 
-from bulkhead.config.ceiling import limits
-from bulkhead.config.defaults import beside, completed
-from bulkhead.config.memory import APPLICATION, divide, for_application
-from bulkhead.config.sizes import HostCapacity, peak
+from bulkhead.config.capacity.ceiling import limits
+from bulkhead.config.capacity.memory import APPLICATION, divide, for_application
+from bulkhead.config.capacity.sizes import HostCapacity, peak
+from bulkhead.config.description.defaults import beside, completed
 from plugins.filter.memory import memory_plan
 
 TIERS = [

@@ -1,6 +1,6 @@
 """The names that libraries read, and aliases. `test_libraries.py` has the libraries themselves read them."""
 
-from bulkhead.config.derived_settings import derived_settings, direct_settings
+from bulkhead.config.description.derived_settings import derived_settings, direct_settings
 
 DATABASE = {
     "DATABASE_HOST": "192.0.2.102",

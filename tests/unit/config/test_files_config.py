@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from bulkhead.config.files import Media, Static
+from bulkhead.config.description.files import Media, Static
 
 
 @pytest.mark.parametrize("url", ["/static/", "static/", "/static", "static"])

@@ -7,7 +7,7 @@ import pytest
 from ansible import constants
 from ansible.vars.hostvars import HostVars
 
-from bulkhead.config.host_variables import values_of
+from bulkhead.config.sources.host_variables import values_of
 
 
 class CountingHostVars(HostVars):  # type: ignore[misc]  # Ansible has no type annotations

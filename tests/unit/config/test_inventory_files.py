@@ -2,8 +2,8 @@
 
 import pytest
 
-from bulkhead.config.application import parse
-from bulkhead.config.inventory_files import check
+from bulkhead.config.description.application import parse
+from bulkhead.config.sources.inventory_files import check
 from bulkhead.errors import SettingsError
 from tests.sources import write
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from bulkhead.config.kept_inventory import NAME, kept
+from bulkhead.config.sources.kept_inventory import NAME, kept
 
 
 class Lab:

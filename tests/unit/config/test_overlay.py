@@ -14,8 +14,8 @@ import pytest
 import yaml
 
 from bulkhead.config.backups import UploadsBucket
-from bulkhead.config.checks import Checks
-from bulkhead.config.derived_settings import derived_settings
+from bulkhead.config.description.checks import Checks
+from bulkhead.config.description.derived_settings import derived_settings
 from bulkhead.errors import RefusedError
 from bulkhead.node.release import settings_check
 from bulkhead.operations.releases.build import _modules

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from bulkhead.config.memory import APPLICATION, SYSTEM_MEGABYTES, consumers, divide
+from bulkhead.config.capacity.memory import APPLICATION, SYSTEM_MEGABYTES, consumers, divide
 from bulkhead.config.tiers import TIERS
 from bulkhead.preflight import capacity, pools, volumes
 from bulkhead.preflight.cluster import Cluster

@@ -3,9 +3,9 @@
 import pytest
 import yaml
 
-from bulkhead.config.application import parse
+from bulkhead.config.capacity.sizes import SYSTEM_MEGABYTES, HostCapacity, nodes_of, once, twice
+from bulkhead.config.description.application import parse
 from bulkhead.config.shape import connection_limit
-from bulkhead.config.sizes import SYSTEM_MEGABYTES, HostCapacity, nodes_of, once, twice
 from tests.unit.config.test_application import QUEUE, SSH_POOL, TEN_LINES
 
 SHOP = yaml.safe_load(TEN_LINES)

@@ -16,7 +16,8 @@ from bulkhead.cluster.etcd import SilentError, decode, encode
 from bulkhead.errors import CancelledError, FailedError, RefusedError
 from bulkhead.status.facts import parse_node
 from bulkhead.status.host_facts import HostFacts, Operations
-from bulkhead.status.view import View, view
+from bulkhead.status.report import View
+from bulkhead.status.view import view
 
 BEGAN = {"operation": "drain", "by": "ann@laptop", "at": "2026-11-23T04:00:00Z", "event": "began"}
 ENDED = {**BEGAN, "event": "ended", "seconds": 4.0}

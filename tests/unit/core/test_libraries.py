@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bulkhead.config.derived_settings import derived_settings
+from bulkhead.config.description.derived_settings import derived_settings
 from tests.unit.config.test_derived_settings import BROKER, CACHE, DATABASE
 
 PASSWORD = "p;a%s/w@o:r d?#&+=é$€'\"\\"  # every character that is special in a URL

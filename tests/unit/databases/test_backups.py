@@ -19,7 +19,7 @@ from bulkhead.operations.commands.deploy.restore_warning import warnings_of
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.preflight.plays import Play
 from bulkhead.status.host_facts import Facts, HostFacts
-from bulkhead.status.view import HEALTHY
+from bulkhead.status.report import HEALTHY
 from tests.unit.config.test_preflight import World
 from tests.unit.status.test_status import see, shown
 

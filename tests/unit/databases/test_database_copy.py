@@ -20,8 +20,8 @@ from bulkhead.operations.commands.restore.fill_hosts import (
 )
 from bulkhead.operations.skeleton.moment import moment_of
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.databases.restore.cluster import Order
 from bulkhead.operations.tiers.databases.restore.plan import DatabaseHost
+from bulkhead.operations.tiers.databases.restore.program import Order
 from bulkhead.operations.tiers.databases.restore.source import Backup
 
 EMPTY = Database(bytes=1, extensions={}, privileged=[], trusted=["citext"], replication=[], migrations=[])

@@ -17,7 +17,7 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, HostError, OvertakenError, RefusedError
 from bulkhead.operations.commands.restore.run import RestoreRequest, run
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.databases.restore.cluster import follows
+from bulkhead.operations.tiers.databases.restore.members import follows
 from bulkhead.operations.tiers.databases.restore.plan import DatabaseHost, RestorePlan
 from bulkhead.operations.tiers.databases.restore.source import Backup
 

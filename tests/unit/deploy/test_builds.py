@@ -15,7 +15,7 @@ import pytest
 from build_fakes import Builder, content, sdist
 from uv import find_uv_bin
 
-from bulkhead.node.build_release import packages
+from bulkhead.node.build_release import environments, tools
 from bulkhead.node.release.receive import unpack
 from bulkhead.operations.releases.build import additions
 from bulkhead.operations.releases.build import run as builds
@@ -39,7 +39,7 @@ def home(tmp_path_factory):
     home = tmp_path_factory.mktemp("builder")
     server = next(line for line in additions.PINNED.read_text().split() if line.startswith("gunicorn=="))
     download = ["download", "--quiet", "--no-deps", f"--dest={home}/wheels", server]
-    subprocess.run([*packages.pip(home), *download], check=True)
+    subprocess.run([*tools.pip(home), *download], check=True)
     return home
 
 
@@ -354,7 +354,7 @@ def test_syntax_errors_do_not_fail_the_build(tmp_path):
     write(
         tmp_path, {"template.py": "{{ name }} = 1 +\n", "old.py": "print 'Python 2'\n", "shop.py": "x = 1\n"}
     )
-    packages.compile_all(tmp_path, {})
+    tools.compile_all(tmp_path, {})
     assert [file.name.partition(".")[0] for file in tmp_path.rglob("*.pyc")] == ["shop"]
 
 
@@ -416,6 +416,6 @@ def test_front_ends_are_built_and_leave_no_packages(builder, shop, conda, manage
 
 def test_pip_names_its_default_index(home):
     environment = {"PIP_CONFIG_FILE": "/dev/null", "PIP_EXTRA_INDEX_URL": "https://packages.example.com"}
-    extra, default = packages._usual_indexes(packages.pip(home), environment).split()
+    extra, default = environments._usual_indexes(tools.pip(home), environment).split()
     assert extra == environment["PIP_EXTRA_INDEX_URL"]
     assert re.fullmatch(r"https://\S+/simple/?", default)

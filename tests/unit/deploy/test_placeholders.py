@@ -3,7 +3,7 @@
 from typing import Any
 from urllib.parse import urlsplit
 
-from bulkhead.config.application import parse
+from bulkhead.config.description.application import parse
 from bulkhead.operations.releases.build.placeholders import placeholders
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from bulkhead.config.application import Application, parse
+from bulkhead.config.description.application import Application, parse
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.releases.build.inputs import release_id, source_archive
 from bulkhead.operations.releases.build.source import source_files

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from bulkhead.config.application import parse
+from bulkhead.config.description.application import parse
 from bulkhead.node.release import links
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
 from bulkhead.config.places import FILES
 from bulkhead.operations.releases.build import _modules, inputs
 from bulkhead.projects.inspection.files import STORAGE

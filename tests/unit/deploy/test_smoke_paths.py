@@ -2,7 +2,7 @@
 
 import pytest
 
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
 from bulkhead.operations.tiers.app_servers.pools import pools_of
 
 

@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from bulkhead.config.application import parse
+from bulkhead.config.description.application import parse
 from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.build import inputs
 from tests.sources import GIT, repository, submodule, write

@@ -6,7 +6,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from bulkhead.config.checks import Checks
+from bulkhead.config.description.checks import Checks
 from bulkhead.operations.commands.deploy.judge import visit as subject
 from bulkhead.operations.commands.deploy.judge.browser import Browser
 

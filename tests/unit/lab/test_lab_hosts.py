@@ -6,8 +6,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from bulkhead.config import inventory_files, places
+from bulkhead.config import places
 from bulkhead.config.places import FILES, lab_sources
+from bulkhead.config.sources import inventory_files
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.projects import lab, light_lab
 

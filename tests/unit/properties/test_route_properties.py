@@ -9,7 +9,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bulkhead.config.pools import Route
+from bulkhead.config.description.pools import Route
 
 sys.path.insert(0, str(Path(__file__).parents[2] / "render"))
 

@@ -14,7 +14,8 @@ from bulkhead.node.load_balancers import probe as load_balancers_probe
 from bulkhead.node.metrics import hosts
 from bulkhead.node.metrics.gauges import render
 from bulkhead.status.facts import parts_of
-from bulkhead.status.view import DEGRADED, OUTAGE, view
+from bulkhead.status.report import DEGRADED, OUTAGE
+from bulkhead.status.view import view
 
 DAY = 86400
 

@@ -13,7 +13,8 @@ from cryptography import x509
 from bulkhead.config import secrets
 from bulkhead.node.probes import node as probe
 from bulkhead.status import certificates
-from bulkhead.status.view import DEGRADED, OUTAGE, View, view
+from bulkhead.status.report import DEGRADED, OUTAGE, View
+from bulkhead.status.view import view
 from tests.certificates import redated
 
 KEY = secrets.authority_key()

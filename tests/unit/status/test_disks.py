@@ -15,7 +15,8 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.node import _disk
 from bulkhead.node.probes import node
 from bulkhead.status.facts import parse_node
-from bulkhead.status.view import DEGRADED, HEALTHY, OUTAGE, View, view
+from bulkhead.status.report import DEGRADED, HEALTHY, OUTAGE, View
+from bulkhead.status.view import view
 
 GB = 10**9
 

@@ -13,7 +13,8 @@ from bulkhead.config.fence import FencedHost
 from bulkhead.status import queue_screen
 from bulkhead.status.facts import parse_node
 from bulkhead.status.host_facts import NOT_INSTALLED, Etcd, EtcdMember, Facts, HostFacts, Operations
-from bulkhead.status.view import View, view
+from bulkhead.status.report import View
+from bulkhead.status.view import view
 
 DATABASES, BROKERS = HOSTS["databases"], TIERS["brokers"]
 

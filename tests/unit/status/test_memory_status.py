@@ -9,7 +9,8 @@ from cluster_fakes import facts, inventory
 
 from bulkhead.node.application import memory_use
 from bulkhead.status.facts import parse_node
-from bulkhead.status.view import HEALTHY, view
+from bulkhead.status.report import HEALTHY
+from bulkhead.status.view import view
 from tests.unit.status.test_status import shown
 
 MB = 2**20

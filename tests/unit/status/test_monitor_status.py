@@ -10,7 +10,8 @@ from finding_checks import codes, finding
 from bulkhead.cluster import silences
 from bulkhead.cluster.monitor_state import Alertmanager, Prometheus
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.view import View, view
+from bulkhead.status.report import View
+from bulkhead.status.view import view
 
 GROUPS = {**HOSTS, "monitors": ["monitor1", "monitor2"]}
 RECEIVERS = {"chat": {"kind": "slack"}, "pulse": {"kind": "heartbeat"}}

@@ -13,7 +13,8 @@ from bulkhead.node import updates
 from bulkhead.node.probes import node
 from bulkhead.status.facts import parse_node
 from bulkhead.status.host_facts import Updates
-from bulkhead.status.view import HEALTHY, View, view
+from bulkhead.status.report import HEALTHY, View
+from bulkhead.status.view import view
 from tests.unit.status.test_status import shown
 
 CURRENT = Updates(lists_age_seconds=3600, packages=[], security=[])

@@ -33,8 +33,9 @@ from bulkhead.status.host_facts import Etcd, Facts, HostFacts, Release
 from bulkhead.status.judge import Finding
 from bulkhead.status.outside import Answer
 from bulkhead.status.render import render
+from bulkhead.status.report import DEGRADED, HEALTHY, OUTAGE, View
 from bulkhead.status.units import byte_count
-from bulkhead.status.view import DEGRADED, HEALTHY, OUTAGE, View, view
+from bulkhead.status.view import view
 
 
 def see(gathered: Facts, environment: Inventory | None = None) -> View:

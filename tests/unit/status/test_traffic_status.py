@@ -11,7 +11,8 @@ from rich.console import Console
 
 from bulkhead.node.load_balancers.haproxy_meter import Meter, events
 from bulkhead.status.render import render
-from bulkhead.status.view import OUTAGE, view
+from bulkhead.status.report import OUTAGE
+from bulkhead.status.view import view
 
 START = 1_000_000.0
 

@@ -14,7 +14,8 @@ from bulkhead.node.application import probe as application_probe
 from bulkhead.node.probes import node as probe
 from bulkhead.status.facts import parse_node
 from bulkhead.status.host_facts import Facts, Release
-from bulkhead.status.view import DEGRADED, view
+from bulkhead.status.report import DEGRADED
+from bulkhead.status.view import view
 
 RELEASED = "86baed9"
 

@@ -8,7 +8,7 @@ import pytest
 from cluster_fakes import facts
 
 from bulkhead.node.databases import probe
-from bulkhead.status.view import HEALTHY
+from bulkhead.status.report import HEALTHY
 from tests.unit.status.test_status import changed, see, shown
 
 

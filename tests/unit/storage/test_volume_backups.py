@@ -22,7 +22,7 @@ from bulkhead.operations.commands.volume_backups.hosts import (
 )
 from bulkhead.operations.commands.volume_backups.restore import RestoreRequest
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.status.view import HEALTHY
+from bulkhead.status.report import HEALTHY
 from tests.unit.status.test_status import see, shown
 
 VOLUMES = [

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import yaml
 
-from bulkhead.config.ansible_values import first_template
 from bulkhead.config.backups import DEFAULT_PATH, BackupPaths
 from bulkhead.config.cloud import Cloud
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import project
 from bulkhead.config.schema import Model, Name, problems_with
+from bulkhead.config.sources.ansible_values import first_template
 from bulkhead.errors import SettingsError
 
 FILE = "group_vars/all/cloud.yml"

@@ -20,7 +20,8 @@ from bulkhead.operations.commands.hosts import run as hosts
 from bulkhead.operations.skeleton.membership import REPLACE, Peers
 from bulkhead.operations.skeleton.operation import Operation, print_line
 from bulkhead.status.facts import gather
-from bulkhead.status.view import View, view
+from bulkhead.status.report import View
+from bulkhead.status.view import view
 
 BOOT_SECONDS = 900
 POLL_SECONDS = 5.0

@@ -28,7 +28,8 @@ from bulkhead.operations.skeleton.moment import END, moment_of
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases import stored
 from bulkhead.operations.tiers.databases.members import STATUS, require
-from bulkhead.operations.tiers.databases.restore.cluster import Order, RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
+from bulkhead.operations.tiers.databases.restore.program import Order
 from bulkhead.operations.tiers.databases.restore.update import update_restore_programs
 from bulkhead.status import facts, host_facts
 from bulkhead.status.host_facts import HostFacts

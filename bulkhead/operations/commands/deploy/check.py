@@ -56,7 +56,7 @@ def _judge_trials(host: str, report: Mapping[str, Any], say: Callable[[str], Non
     failures = []
     for trial in report["trials"]:
         if trial["error"]:
-            left = f"\n    Delete this file there, if it exists: {trial['left']}" * bool(trial["left"])
+            left = f"\n    Delete this file there, if it exists: {trial['left']}" if trial["left"] else ""
             failures.append(f"\n  {trial['service']}: {trial['error']}{left}")
         else:
             say(f"  works: {trial['service']}")

@@ -12,11 +12,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from bulkhead.config.ansible_values import first_template
+from bulkhead.config.description.own_settings import Settings, own_settings
 from bulkhead.config.inventory import Host, Inventory
-from bulkhead.config.own_settings import Settings, own_settings
 from bulkhead.config.places import ansible_environment, project
 from bulkhead.config.problem import listed
+from bulkhead.config.sources.ansible_values import first_template
 from bulkhead.errors import SettingsError
 from bulkhead.node.application.service_environment import fits
 
@@ -32,7 +32,7 @@ def of_hosts(inventory: Inventory, hosts: Sequence[Host], *, only_secrets: bool)
         name for name in names if any(first_template(host_values[name]) for host_values in variables.values())
     ]:
         empty = {host: _empty(host_values[SECRETS]) for host, host_values in variables.items()}
-        for host, values in evaluated(list(variables), templates, inventory.suffix[1:]).items():
+        for host, values in evaluated(list(variables), templates, inventory.footprint.scope).items():
             if isinstance(secrets := values.get(SECRETS), dict):
                 # A lookup that finds nothing on the controller must not erase the host's secret.
                 values[SECRETS] = {

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 
 from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.lock import Actions
+from bulkhead.config.description.own_settings import Settings
 from bulkhead.config.inventory import Inventory
-from bulkhead.config.own_settings import Settings
 from bulkhead.errors import FATAL, Error, SettingsError
 from bulkhead.node.application.service_environment import digests
 from bulkhead.operations.commands.deploy.plan import DeployPlan

@@ -6,7 +6,7 @@ import posixpath
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.errors import HostError
 from bulkhead.operations.commands.deploy import restore_warning

@@ -11,10 +11,10 @@ from typing import Any
 from bulkhead.cluster import history
 from bulkhead.cluster.connections import Connections, ssh_command
 from bulkhead.cluster.lock import Actions
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
+from bulkhead.config.description.own_settings import Settings as OwnSettings
+from bulkhead.config.description.own_settings import converged_fields, differing
 from bulkhead.config.inventory import Inventory, store_of
-from bulkhead.config.own_settings import Settings as OwnSettings
-from bulkhead.config.own_settings import converged_fields, differing
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.application.service_environment import digests

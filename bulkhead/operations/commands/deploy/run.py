@@ -16,7 +16,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.ledger import Record
 from bulkhead.cluster.traffic import Traffic, unix_now
 from bulkhead.config._command_line import WITHOUT_APP, CommandLine
-from bulkhead.config.forms import GitRef
+from bulkhead.config.description.forms import GitRef
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.config.schema import Model, problems_with

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from bulkhead.config import inventory
-from bulkhead.config.ansible_values import is_secret
-from bulkhead.config.derived_settings import FIXED
+from bulkhead.config.description.derived_settings import FIXED
 from bulkhead.config.inventory import _Select
+from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.operations.commands.deploy.environment import ENVIRONMENT, evaluated
 from bulkhead.operations.skeleton.operation import print_line
 from bulkhead.operations.tiers.application.facts import application_hosts

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.config.applications import qualified
-from bulkhead.config.background import needs_workers
+from bulkhead.config.description.background import needs_workers
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import SettingsError
 from bulkhead.operations.commands.drain import server, worker

@@ -45,7 +45,7 @@ def lines(survey: Survey, names: Sequence[str]) -> list[str]:
     report = ["These credentials remain valid. If you cannot erase the old disks, replace them:"]
     expiry = max(entry.get("expires") or latest for entry in entries.values())
     report.append(
-        f"  the certificate{'s' * (len(names) > 1)} of {listed(names)}, until {expiry}: "
+        f"  the certificate{'s' if len(names) > 1 else ''} of {listed(names)}, until {expiry}: "
         "bulkhead secrets.replace-ca"
     )
     report.append("  all passwords: bulkhead secrets --rotate --revoke, then bulkhead converge")

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bulkhead.cluster.connections import Connections, answers_of
-from bulkhead.config.background import needs_workers
+from bulkhead.config.description.background import needs_workers
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
@@ -44,7 +44,7 @@ def deliveries(survey: Survey, connections: Connections, joining: Sequence[str])
     for inventory in survey.inventory.per_application:
         own = replace(survey, inventory=inventory)
         if hosts := receivers(own, joining):
-            if inventory.suffix:  # the survey has the first application's releases
+            if not inventory.footprint.is_first:  # the survey has the first application's releases
                 nodes = probe_hosts(inventory, connections, [*map(inventory.host, reachable)], patient=True)
                 own = replace(own, nodes=nodes)
             yield Delivery(inventory, live(own, connections, hosts), hosts)

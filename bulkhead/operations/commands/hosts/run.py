@@ -17,7 +17,6 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import JOINED, RETIRED
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import poll_until
-from bulkhead.config.applications import qualified
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, SettingsError
@@ -376,7 +375,7 @@ class Change:
         for own in (
             delivery.inventory for delivery in self._deliveries if delivery.release and name in delivery.hosts
         ):
-            pools = (qualified(pool, own.suffix) for pool in own.application["pools"])
+            pools = (own.footprint.pool(pool) for pool in own.application["pools"])
             report.claims.setdefault("app_servers", []).extend(pools)
             if (name, "workers", own.suffix) not in {
                 (mark.host, mark.group, mark.suffix) for mark in self._marks

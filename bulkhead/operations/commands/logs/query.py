@@ -9,7 +9,6 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from bulkhead.config.applications import qualified
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
@@ -93,7 +92,9 @@ def query_of(inventory: Inventory, options: Options, now: float) -> Query:
 def hosts_of(inventory: Inventory, target: str | None, options: Options) -> list[Host]:
     """The hosts that the operand names. Without it, those that can have matching entries."""
     if not target:
-        groups = ["load_balancers", "app_servers"] * bool(options.pool) + ["workers"] * bool(options.queue)
+        groups = ["load_balancers", "app_servers"] if options.pool else []
+        if options.queue:
+            groups.append("workers")
         if options.request:
             groups = ["load_balancers", "app_servers", "workers"]
         target = ",".join(groups) if groups and not options.unit else "all"
@@ -128,7 +129,7 @@ def _is_whole_application(inventory: Inventory, options: Options) -> bool:
 
 def _pool(inventory: Inventory, options: Options) -> str:
     pools = inventory.application["pools"] if _is_whole_application(inventory, options) else [options.pool]
-    return ",".join(qualified(pool, inventory.suffix) for pool in pools if pool)
+    return ",".join(inventory.footprint.pool(pool) for pool in pools if pool)
 
 
 def _units(inventory: Inventory, options: Options) -> tuple[str, ...]:

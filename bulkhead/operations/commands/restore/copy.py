@@ -15,13 +15,14 @@ from bulkhead.errors import CancelledError, RefusedError, SettingsError
 from bulkhead.operations.skeleton.moment import Moment, parse
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases.restore import history
-from bulkhead.operations.tiers.databases.restore.cluster import Order, RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
 from bulkhead.operations.tiers.databases.restore.plan import (
     SPARE_BYTES,
     DatabaseHost,
     checked_source,
     require_possible,
 )
+from bulkhead.operations.tiers.databases.restore.program import Order
 from bulkhead.operations.tiers.databases.restore.source import Source
 from bulkhead.status.units import byte_count
 from bulkhead.terminal import screen

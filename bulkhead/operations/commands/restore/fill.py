@@ -110,7 +110,7 @@ def load_source(target: Inventory, name: str) -> Inventory:
                 f"{inventory.environment_name} has no database hosts ({inventory.sources}).",
                 hint="Add the group `databases`: docs/databases.md",
             )
-    return source.for_application(target.application_name) if target.suffix else source
+    return source if target.footprint.is_first else source.for_application(target.application_name)
 
 
 def _sibling(target: Inventory, name: str) -> Inventory:

@@ -17,7 +17,7 @@ from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import AS_POSTGRES, Probe, last_line
 from bulkhead.cluster.relay import LIMIT_SECONDS, End
-from bulkhead.config.background import needs_workers
+from bulkhead.config.description.background import needs_workers
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, HostError, RefusedError
@@ -25,8 +25,9 @@ from bulkhead.operations.commands.restore import copy
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.moment import Moment, moment_of, parse
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.databases.restore.cluster import Order, RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
 from bulkhead.operations.tiers.databases.restore.plan import SPARE_BYTES, DatabaseHost
+from bulkhead.operations.tiers.databases.restore.program import Order
 from bulkhead.operations.tiers.databases.restore.source import Backup
 from bulkhead.operations.tiers.workers.cluster import RealWorkerCluster, require_node
 from bulkhead.status.units import byte_count

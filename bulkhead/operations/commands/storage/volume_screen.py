@@ -19,8 +19,8 @@ from bulkhead.operations.commands.storage.cluster import DOCS, RealStorageCluste
 from bulkhead.status.codes import Code
 from bulkhead.status.judge import Finding
 from bulkhead.status.render import verdict
+from bulkhead.status.report import exit_code_of
 from bulkhead.status.units import byte_count
-from bulkhead.status.view import exit_code_of
 from bulkhead.status.widgets import BAD, columns
 from bulkhead.terminal import screen
 

@@ -56,9 +56,11 @@ def ignored_warnings(source: Source, files: Sequence[SourceFile]) -> list[str]:
     ignored = [
         name
         for name in os.fsdecode(output).split("\0")[:-1]
-        if "\0" + name + "\0" * (not name.endswith("/")) in paths
+        if (f"\0{name}" if name.endswith("/") else f"\0{name}\0") in paths
     ]
+    if not ignored:
+        return []
     return [
         f"WARNING: the release has files that .gitignore lists: {listed(ignored)}. To leave them out, run: "
         f"git init {root}"
-    ] * bool(ignored)
+    ]

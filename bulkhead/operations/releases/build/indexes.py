@@ -9,7 +9,7 @@ from functools import cache
 
 from uv import find_uv_bin
 
-from bulkhead.node.build_release.packages import ORIGIN
+from bulkhead.node.build_release.locks import ORIGIN
 
 COMPILE = ["pip", "compile", "--no-config", "--offline", "--quiet", "--no-header", "--emit-index-url", "-"]
 

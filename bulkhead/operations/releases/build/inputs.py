@@ -12,8 +12,8 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from bulkhead.config import places
-from bulkhead.config.application import Application
-from bulkhead.config.derived_settings import PROVIDED
+from bulkhead.config.description.application import Application
+from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.errors import SettingsError
 from bulkhead.node import build_release
 from bulkhead.operations.releases.build import _local_files, _modules, indexes, requirements, source

@@ -11,8 +11,8 @@ import hashlib
 import re
 from collections.abc import Mapping
 
-from bulkhead.config.application import Application
-from bulkhead.config.derived_settings import derived_settings
+from bulkhead.config.description.application import Application
+from bulkhead.config.description.derived_settings import derived_settings
 
 HOST = "localhost"
 PASSWORD = "placeholder"  # noqa: S105 - not a real password

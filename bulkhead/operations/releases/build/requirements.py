@@ -207,7 +207,7 @@ def _unlocked_sources(name: str, project: dict[str, Any]) -> str:
         table.get("index-url"),
         *table.get("extra-index-url", ()),
     ]
-    return f"{name} has its own package index, but no lock" * bool(indexes.options(filter(None, urls)))
+    return f"{name} has its own package index, but no lock" if indexes.options(filter(None, urls)) else ""
 
 
 def _of_text(source: Source, file: Path) -> Requirements:

@@ -11,9 +11,9 @@ from typing import Any
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Program
-from bulkhead.config.ansible_values import resolved
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Host, Inventory, store_of
+from bulkhead.config.sources.ansible_values import resolved
 from bulkhead.config.tiers import tiers_of
 from bulkhead.errors import CommandError, HostError, SettingsError, UnreachableError
 from bulkhead.node.credentials import is_ambiguous
@@ -224,7 +224,9 @@ def build(
         **(order or {"requirements": application.requirements or "requirements.txt"}),
     }
     # A release is built at its final path, and a build must not see or change the releases in service.
-    hidden = [f"BindPaths=/srv/{application.name}/build:/srv/{application.name}/releases"] * shares_host
+    hidden = (
+        [f"BindPaths=/srv/{application.name}/build:/srv/{application.name}/releases"] if shares_host else []
+    )
     packed = f"{unit.home_of(builder)}/{release}.tar.zst"
     archive = store / f"{release}.tar.zst"
     try:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.config import places
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
 from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.build import git
 

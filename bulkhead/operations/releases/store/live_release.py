@@ -88,7 +88,7 @@ def read(inventory: Inventory, connections: Connections) -> LiveRelease | None:
 
 
 def _own_table(script: str, inventory: Inventory) -> str:
-    return script.replace("bulkhead.releases", "bulkhead.releases" + inventory.suffix.replace("-", "_"))
+    return script.replace("bulkhead.releases", inventory.footprint.identifier("bulkhead.releases"))
 
 
 def _on_primary(connections: Connections, hosts: list[Host], script: str, *, required: bool = False) -> str:

@@ -22,30 +22,26 @@ def fetch(inventory: Inventory, release: str) -> None:
     if (
         bucket is None
         or ((store / manifest).exists() and (store / archive).exists())
-        or not bucket.has(_key(inventory, manifest))
+        or not bucket.has(inventory.footprint.store_key(manifest))
     ):
         return
     store.mkdir(parents=True, exist_ok=True)
     for name in (archive, manifest):  # an archive without its manifest counts as incomplete
-        bucket.get(_key(inventory, name), store / name)
+        bucket.get(inventory.footprint.store_key(name), store / name)
 
 
 def share(inventory: Inventory, release: str) -> None:
     """Uploads a release from the controller's store to the bucket, unless it is already there."""
     bucket = _bucket(inventory)
     archive, manifest = _files(release)
-    if bucket is None or bucket.has(_key(inventory, manifest)):
+    if bucket is None or bucket.has(inventory.footprint.store_key(manifest)):
         return
     for name in (archive, manifest):
-        bucket.put(store_of(inventory) / name, _key(inventory, name))
+        bucket.put(store_of(inventory) / name, inventory.footprint.store_key(name))
 
 
 def _files(release: str) -> tuple[str, str]:
     return f"{release}.tar.zst", f"{release}.json"
-
-
-def _key(inventory: Inventory, file: str) -> str:
-    return f"applications/{inventory.application_name}/{file}" if inventory.suffix else file
 
 
 def _bucket(inventory: Inventory) -> Objects | None:

@@ -14,7 +14,7 @@ from bulkhead.cluster.haproxy import Server
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
 from bulkhead.cluster.waiting import poll_until
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import FATAL, Error, HostError
 from bulkhead.operations.skeleton.facade import Remote

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bulkhead.config.tiers import CATCH_UP_UNIT, unit_of
+from bulkhead.config.tiers import CATCH_UP_UNIT
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.survey import Survey
 
@@ -14,12 +14,10 @@ class AppServers(Membership):
     def __init__(self, survey: Survey) -> None:
         super().__init__(survey)
         self._applications = survey.inventory.per_application
-        self.release_files = tuple(
-            f"/etc/bulkhead/release{own.suffix}.d/gunicorn.json" for own in self._applications
-        )
+        self.release_files = tuple(own.footprint.services_file("gunicorn") for own in self._applications)
 
     def units(self) -> tuple[str, ...]:
-        catch_up = (unit_of(CATCH_UP_UNIT, own.suffix) for own in self._applications)
+        catch_up = (own.footprint.unit(CATCH_UP_UNIT) for own in self._applications)
         services = (f"{own.application_name}-*" for own in self._applications)
         return (*catch_up, "request-*", "repository-sshd.service", *services, "volume-backup*")
 

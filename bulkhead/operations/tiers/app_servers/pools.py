@@ -8,8 +8,7 @@ from dataclasses import dataclass
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.haproxy import RuntimeApi, Statistics
-from bulkhead.config.application import Application, HttpPool
-from bulkhead.config.applications import qualified
+from bulkhead.config.description.application import Application, HttpPool
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import Error
 from bulkhead.node.application.health import ANY_PAGE
@@ -74,7 +73,7 @@ def spare_servers(pools: Sequence[ServerPool], balancers: Balancers) -> int:
 def pools_of(application: Application) -> tuple[ServerPool, ...]:
     return tuple(
         ServerPool(
-            name=qualified(name, application.suffix),
+            name=application.footprint.pool(name),
             port=pool.port,
             min_healthy=pool.min_healthy,
             drain_seconds=pool.drain_deadline_seconds,

@@ -14,10 +14,10 @@ from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Probe
 from bulkhead.cluster.traffic import Request, unix_now
 from bulkhead.cluster.waiting import poll_until
-from bulkhead.config.application import Application
-from bulkhead.config.background import services_of
+from bulkhead.config.description.application import Application
+from bulkhead.config.description.background import services_of
+from bulkhead.config.description.own_settings import Settings
 from bulkhead.config.inventory import Host, Inventory
-from bulkhead.config.own_settings import Settings
 from bulkhead.errors import FATAL, Error, FailedError, HostError
 from bulkhead.node.application import health
 from bulkhead.operations.releases.manifest import Release, Say

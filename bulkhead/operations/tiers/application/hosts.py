@@ -38,7 +38,8 @@ class AppNode:
         """The kinds of services that switch last, once every host has the release."""
         if self.workers_drained:
             return ()
-        return ("beat",) * self.has_beat + ("singles",) * self.has_singles
+        kinds = {"beat": self.has_beat, "singles": self.has_singles}
+        return tuple(kind for kind, is_present in kinds.items() if is_present)
 
     @property
     def last(self) -> str:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from bulkhead.config.background import needs_workers
-from bulkhead.config.tiers import CATCH_UP_UNIT, unit_of
+from bulkhead.config._footprint import Footprint
+from bulkhead.config.description.background import needs_workers
+from bulkhead.config.tiers import CATCH_UP_UNIT
 from bulkhead.node.release.host import DRAIN_MARK
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.survey import Survey
 
-# With the application's suffix.
+# A released name: the paths of Footprint, without the suffix.
 FILES = (
     *(f"/etc/bulkhead/release{{}}.d/{name}.json" for name in ("celery", "processes", "timers")),
     f"{DRAIN_MARK}{{}}",
@@ -23,10 +24,10 @@ class Workers(Membership):
         super().__init__(survey)
         self._applications = survey.inventory.per_application
         self.minimum = int(any(needs_workers(own.application) for own in self._applications))
-        self.release_files = tuple(file.format(own.suffix) for own in self._applications for file in FILES)
+        self.release_files = tuple(file for own in self._applications for file in _files(own.footprint))
 
     def units(self) -> tuple[str, ...]:
-        catch_up = (unit_of(CATCH_UP_UNIT, own.suffix) for own in self._applications)
+        catch_up = (own.footprint.unit(CATCH_UP_UNIT) for own in self._applications)
         return (*catch_up, *(f"{own.application_name}-*" for own in self._applications), "volume-backup*")
 
     def own_units(self) -> tuple[str, ...]:
@@ -38,3 +39,7 @@ class Workers(Membership):
         if not needs_workers(self.survey.inventory.application):  # the survey has only the first's release
             return bool(self.minimum and release)
         return bool(release and release.current and release.drained is None)
+
+
+def _files(footprint: Footprint) -> tuple[str, ...]:
+    return (*map(footprint.services_file, ("celery", "processes", "timers")), footprint.drain_mark)

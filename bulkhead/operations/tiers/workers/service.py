@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from bulkhead.config.background import needs_workers
+from bulkhead.config.description.background import needs_workers
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
 from bulkhead.operations.skeleton.service import LiveTier, Report, Service

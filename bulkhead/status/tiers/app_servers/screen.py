@@ -16,7 +16,7 @@ from bulkhead.status.units import duration
 from bulkhead.status.widgets import BAD, GOOD, QUIET, SHOWN_ROWS, columns, styled
 
 if TYPE_CHECKING:
-    from bulkhead.status.view import View
+    from bulkhead.status.report import View
 
 
 def _traffic(rows: tuple[PoolTraffic, ...]) -> RenderableType:

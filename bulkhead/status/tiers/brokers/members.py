@@ -191,4 +191,4 @@ def _check_replicas(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.Br
 
 def _queues(queues: list[rabbitmq.Queue]) -> str:
     many = len(queues) > 1
-    return f"queue{'s' * many} {listed(queue.name for queue in queues)} {'have' if many else 'has'}"
+    return f"queue{'s' if many else ''} {listed(queue.name for queue in queues)} {'have' if many else 'has'}"

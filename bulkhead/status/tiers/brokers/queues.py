@@ -59,7 +59,7 @@ class Stuck:
 
 
 def messages(count: int) -> str:
-    return f"{count} message{'s' * (count != 1)}"
+    return f"{count} message{'s' if count != 1 else ''}"
 
 
 def stuck(queue: rabbitmq.Queue, time_limit_seconds: int) -> Stuck | None:

@@ -14,7 +14,7 @@ from bulkhead.status.units import byte_count, duration
 from bulkhead.status.widgets import BAD, GOOD, QUIET, SHOWN_ROWS, columns, few, number, state_label, styled
 
 if TYPE_CHECKING:
-    from bulkhead.status.view import View
+    from bulkhead.status.report import View
 
 
 def broker_table(rows: tuple[Broker, ...]) -> RenderableType:

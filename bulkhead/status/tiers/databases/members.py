@@ -14,6 +14,7 @@ from bulkhead.status.judge import UNKNOWN, Judge
 from bulkhead.status.units import byte_count
 
 # With a larger lag, a standby delays a failover.
+PGBOUNCER = "pgbouncer.service"
 LAG_LIMIT_BYTES = 64 * 1024 * 1024
 
 

@@ -16,7 +16,7 @@ from bulkhead.status.volume_backups import VolumeBackups
 from bulkhead.status.widgets import BAD, GOOD, ago, columns, state_label, styled
 
 if TYPE_CHECKING:
-    from bulkhead.status.view import View
+    from bulkhead.status.report import View
 
 
 def _database(database: Database) -> RenderableType:

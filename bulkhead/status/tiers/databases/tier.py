@@ -18,10 +18,9 @@ from bulkhead.status.judge import Judge
 from bulkhead.status.pools import Pool, Seen, in_roles, misplaced, pool_of
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
 from bulkhead.status.tiers.databases import _collations, backups, members, screen
-from bulkhead.status.tiers.databases.members import leader_of, streams
+from bulkhead.status.tiers.databases.members import PGBOUNCER, leader_of, streams
 
 # On databases, if the application's description asks for it.
-PGBOUNCER = "pgbouncer.service"
 
 
 def _etcd(report: Mapping[str, Any], members: tuple[EtcdMember, ...] | None) -> Etcd:

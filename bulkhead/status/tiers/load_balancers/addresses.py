@@ -81,7 +81,7 @@ def _report_failing(
     target = f"[{address.address}]" if ":" in address.address else address.address
     message = f"{_label(address)} fails its health check: {problem}"
     hint = f"curl -vk https://{target}{path}"
-    if judge.inventory.suffix:
+    if not judge.inventory.footprint.is_first:  # an address reaches the first
         hint = f"curl -vk --connect-to ::{target}: https://{public_name(judge.inventory, target)}{path}"
     if response.path not in ("", path or "/"):
         message = f"{_label(address)} passes its health check, but {problem}"

@@ -13,7 +13,7 @@ from bulkhead.status.tiers.load_balancers.cloud import HEALTHY
 from bulkhead.status.widgets import BAD, GOOD, QUIET, columns, styled
 
 if TYPE_CHECKING:
-    from bulkhead.status.view import View
+    from bulkhead.status.report import View
 
 
 def _addresses(view: View) -> RenderableType:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bulkhead.config.background import services_of
+from bulkhead.config.description.background import services_of
 from bulkhead.node.application.process import RUNS
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts, Release

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from bulkhead.config.background import needs_workers
+from bulkhead.config.description.background import needs_workers
 from bulkhead.status import operations
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts, Release

@@ -12,7 +12,7 @@ from bulkhead.status.tiers.workers.consumers import RUNNING, Worker
 from bulkhead.status.widgets import BAD, columns, host_list, styled
 
 if TYPE_CHECKING:
-    from bulkhead.status.view import View
+    from bulkhead.status.report import View
 
 
 def _workers(rows: tuple[Worker, ...], scheduler: str | None) -> RenderableType:

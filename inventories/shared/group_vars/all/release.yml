@@ -62,7 +62,7 @@ __release_pooled_ports: {DATABASE_PORT: "6432", DATABASE_STANDBY_PORT: "6433"}
 __release_database_scheme: >-
   {{ 'postgis' if 'postgis' in application.extensions | default([], true) else 'postgresql' }}
 __release_cache: >-
-  {{ {'address': internal_addresses | first, 'port': 6379 + application.slot | default(0),
+  {{ {'address': internal_addresses | first, 'port': application | footprint('cache_port'),
       'user': application.name ~ login_suffix, 'password': valkey_application_password,
       'jobs': application.job_queue | default(false)}
      if groups[caches_group] | default([]) | length > 0 and application.cache | default(true) is not false else {} }}

@@ -56,7 +56,9 @@ class Browser:
 
     def _get(self, url: str) -> tuple[int, str | None, str]:
         parts = urlsplit(url)
-        target = quote((parts.path or "/") + f"?{parts.query}" * bool(parts.query), safe="%/?&=:;,+@!$'()*")
+        target = quote(
+            (parts.path or "/") + (f"?{parts.query}" if parts.query else ""), safe="%/?&=:;,+@!$'()*"
+        )
         cookies = {"Cookie": "; ".join(self._cookies.values())} if self._cookies else {}
         with closing(self._connect(str(parts.hostname))) as connection:
             connection.request("GET", target, headers={**self._headers, **cookies, "Host": parts.netloc})

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
-from bulkhead.config.application import Application
+from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FailedError
 from bulkhead.node.application import health

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from http.client import OK, TOO_MANY_REQUESTS
 
-from bulkhead.config.application import Application
-from bulkhead.config.checks import Checks
+from bulkhead.config.description.application import Application
+from bulkhead.config.description.checks import Checks
 from bulkhead.config.inventory import Inventory
 from bulkhead.node.application.health import host_header
 from bulkhead.operations.commands.deploy.judge.browser import Browser, Page, shown
@@ -77,7 +77,7 @@ class Visit:
             if page.problem:
                 yield "redirect" if page.status else "page", f"{url} {page.problem}"
             elif page.status >= 400 and not is_expected:
-                target = f" redirects to {shown(page.url)}, which" * (page.url != url)
+                target = f" redirects to {shown(page.url)}, which" if page.url != url else ""
                 yield "page", f"{url}{target} returns {page.status}"
 
     def _of_assets(self, urls: Sequence[str]) -> Iterator[tuple[str, str]]:

@@ -9,7 +9,7 @@ loading the models would slow down `bulkhead status`.
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, NamedTuple
 
-from bulkhead.config.memory import SYSTEM_MEGABYTES, for_application
+from bulkhead.config.capacity.memory import SYSTEM_MEGABYTES, for_application
 from bulkhead.config.tiers import TIERS
 
 # The key lookup service of sshd, and the scheduler (celery_beat_memory_megabytes of role celery).

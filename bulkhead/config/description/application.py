@@ -9,11 +9,12 @@ from typing import Annotated, Any, Literal
 from pydantic import Field, ValidationError, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config.applications import suffix_of
-from bulkhead.config.checks import Checks
-from bulkhead.config.defaults import completed
-from bulkhead.config.files import FilesDirectory, Media, Static
-from bulkhead.config.forms import (
+from bulkhead.config._footprint import Footprint
+from bulkhead.config.capacity.sizes import Nodes, unknown
+from bulkhead.config.description.checks import Checks
+from bulkhead.config.description.defaults import completed
+from bulkhead.config.description.files import FilesDirectory, Media, Static
+from bulkhead.config.description.forms import (
     Collation,
     Command,
     CronTime,
@@ -33,13 +34,12 @@ from bulkhead.config.forms import (
     VariableValue,
     WsgiEntry,
 )
-from bulkhead.config.frontends import Frontend
-from bulkhead.config.pools import Header, HttpPool, Pool, Route, Ssh, TcpPool, one_pool
+from bulkhead.config.description.frontends import Frontend
+from bulkhead.config.description.pools import Header, HttpPool, Pool, Route, Ssh, TcpPool, one_pool
+from bulkhead.config.description.processes import Process, Timer
+from bulkhead.config.description.queues import Queue, Schedule
 from bulkhead.config.problem import Origin, Problem, origin_unknown
-from bulkhead.config.processes import Process, Timer
-from bulkhead.config.queues import Queue, Schedule
 from bulkhead.config.schema import Model, Name, NonNegative, plain, problems_of
-from bulkhead.config.sizes import Nodes, unknown
 
 __all__ = [
     "Application",
@@ -228,8 +228,12 @@ class Application(Model):
         return self
 
     @property
+    def footprint(self) -> Footprint:
+        return Footprint.of({"name": self.name, "slot": self.slot})
+
+    @property
     def suffix(self) -> str:
-        return suffix_of({"name": self.name, "slot": self.slot})
+        return self.footprint.suffix
 
     @property
     def links(self) -> dict[str, str]:

@@ -3,10 +3,9 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from bulkhead.config.sizes import HostCapacity, Nodes, shared, sized, unknown
+from bulkhead.config._footprint import FIRST_PORT, PORTS_PER_SLOT, SLOT_PORTS, Footprint  # noqa: F401  # released here
+from bulkhead.config.capacity.sizes import HostCapacity, Nodes, shared, sized, unknown
 
-FIRST_PORT = 8001
-SLOT_PORTS, PORTS_PER_SLOT = 8501, 20  # for additional applications, above those of the tiers
 # Timeouts, each of which must be longer than the previous one.
 POOL_TIMES = {"timeout_seconds": 30, "server_timeout_seconds": 35, "drain_deadline_seconds": 60}
 QUEUE_TIMES = {"soft_time_limit_seconds": 600, "time_limit_seconds": 630, "drain_deadline_seconds": 660}
@@ -47,8 +46,7 @@ def _pools(application: Mapping[str, Any], pools: Mapping[str, Any]) -> dict[str
     # `web:` without fields is a pool with all defaults.
     declared = {name: {} if pool is None else pool for name, pool in pools.items()}
     taken = {pool.get("port") for pool in declared.values() if isinstance(pool, Mapping)}
-    slot = application.get("slot")
-    first = SLOT_PORTS + PORTS_PER_SLOT * slot if slot and isinstance(slot, int) else FIRST_PORT
+    first = Footprint.of(application).first_pool_port
     ports = (port for port in range(first, 65536) if port not in taken)
     result = {}
     for name, pool in declared.items():

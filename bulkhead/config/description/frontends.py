@@ -4,7 +4,7 @@ from typing import Annotated
 
 from pydantic import Field
 
-from bulkhead.config.forms import RelativePath
+from bulkhead.config.description.forms import RelativePath
 from bulkhead.config.schema import Model, form
 
 NODE = "22"

@@ -10,7 +10,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from bulkhead.config.derived_settings import FIXED, PROVIDED
+from bulkhead.config.description.derived_settings import FIXED, PROVIDED
 
 Settings = dict[str, dict[str, str]]  # `values`, `secrets` and `aliases`, each by name
 

@@ -5,7 +5,7 @@ from typing import Literal
 from pydantic import Field, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config.forms import Command, CronTime
+from bulkhead.config.description.forms import Command, CronTime
 from bulkhead.config.schema import Model, Positive
 
 

@@ -3,8 +3,8 @@
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, TypedDict
 
-from bulkhead.config.memory import SYSTEM_MEGABYTES, for_application
-from bulkhead.config.sizes import BEAT_MEGABYTES, LEAST_MEGABYTES, HostCapacity, once, peak
+from bulkhead.config.capacity.memory import SYSTEM_MEGABYTES, for_application
+from bulkhead.config.capacity.sizes import BEAT_MEGABYTES, LEAST_MEGABYTES, HostCapacity, once, peak
 
 _Description = Mapping[str, Any]
 

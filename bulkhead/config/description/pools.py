@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config.forms import Command, HeaderName, HeaderValue, HostName, UrlPath
+from bulkhead.config.description.forms import Command, HeaderName, HeaderValue, HostName, UrlPath
 from bulkhead.config.schema import Model, NonNegative, Port, Positive
 
 

@@ -1,0 +1,1 @@
+"""Divides a host's memory and connections among its tiers and applications."""

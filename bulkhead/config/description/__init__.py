@@ -1,0 +1,1 @@
+"""The description of an application: its models, defaults and settings."""

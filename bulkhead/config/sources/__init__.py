@@ -1,0 +1,1 @@
+"""Reads Ansible's inventory: its files, listing, values and variables."""

@@ -1,0 +1,54 @@
+"""The builder's Python and pip, and a lock against a concurrent build."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import platform
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from bulkhead.node.build_release.steps import say
+
+INTERPRETER = "/usr/bin/python3"
+DEBIAN_PYTHON = Path(INTERPRETER)
+# Python never checks this bytecode: hosts cannot rewrite it, and a release's sources do not change.
+COMPILE = ["-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash"]
+
+
+def pip(home: Path, python: Path = DEBIAN_PYTHON) -> list[str]:
+    """The builder's own pip; releases have none. Each Python version gets its own."""
+    venv = home / f"pip-{version_of(python)}"
+    if not (venv / "complete").exists():
+        say("environment: preparing pip, once")
+        subprocess.run([python, "-m", "venv", "--clear", str(venv)], check=True, stdout=sys.stderr)
+        (venv / "complete").touch()
+    return [str(venv / "bin/python"), "-m", "pip"]
+
+
+def version_of(python: Path) -> str:
+    if python == DEBIAN_PYTHON:
+        return platform.python_version()
+    return subprocess.run([python, "-V"], capture_output=True, text=True, check=True).stdout.split()[1]
+
+
+def compile_all(place: Path, environment: Mapping[str, str], python: Path = DEBIAN_PYTHON) -> None:
+    """Compiles bytecode and ignores errors: templates and files for other Pythons do not compile."""
+    say(f"bytecode: {place}")
+    subprocess.run(
+        [str(python), *COMPILE, str(place)],
+        env=environment,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        check=False,
+    )
+
+
+@contextlib.contextmanager
+def alone(path: Path) -> Iterator[None]:
+    with open(path, "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
