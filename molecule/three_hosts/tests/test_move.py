@@ -6,7 +6,6 @@ import os
 import re
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 
 import boto3
@@ -68,9 +67,7 @@ def test_dump_is_loaded(form, tmp_path):
         path.write_bytes(gzip.compress(on_database_host("pg_dump --clean journal")))
     else:
         archive = on_database_host("cd $(mktemp -d); pg_dump -Fd -f dump journal; tar -c dump; rm -r dump")
-        (tmp_path / "tar").write_bytes(archive)
-        with tarfile.open(tmp_path / "tar") as tar:
-            tar.extractall(tmp_path, filter="data")
+        subprocess.run(["tar", "--extract", f"--directory={tmp_path}"], input=archive, check=True)
         last = max(path.glob("*.gz"))
         last.rename(tmp_path / "aside")
         output = bulkhead("db.load", str(path), "--no-backup", "--yes", exit_code=FailedError.exit_code)

@@ -28,7 +28,7 @@ def down(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> set[str]:
             return Result("{}", "", 0)
 
     @contextlib.contextmanager
-    def cluster() -> Iterator[Any]:
+    def cluster(_select) -> Iterator[Any]:
         yield inventory(application=APPLICATION), Connections()
 
     ssh = tmp_path / "ssh"

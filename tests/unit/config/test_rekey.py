@@ -8,6 +8,7 @@ import pytest
 from ansible.parsing.vault import VaultLib, VaultSecret
 
 from bulkhead.config import secrets
+from bulkhead.config._command_line import WITHOUT_APP
 from bulkhead.errors import FailedError, SettingsError
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.projects import authority, rekey
@@ -94,6 +95,7 @@ def test_stage_of_a_new_ca_is_repeated_until_it_succeeds(tmp_path, monkeypatch, 
 
     def replace():
         inventory = SimpleNamespace(
+            command_line=WITHOUT_APP,
             variables=secrets.read(file),
             everyone={"a": SimpleNamespace(name="a", variables={})},
             environment_name="shop",

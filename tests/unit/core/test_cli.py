@@ -334,7 +334,7 @@ def test_error_shows_its_message_and_hint() -> None:
 OPERATION = """
 import pathlib, sys
 from invoke.exceptions import Exit
-from bulkhead.terminal import live, screen
+from bulkhead.terminal import live, screen, tasks
 
 @tasks.operation()
 def task(_context):

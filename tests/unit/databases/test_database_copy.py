@@ -8,6 +8,7 @@ from unittest.mock import create_autospec
 import pytest
 
 from bulkhead.config import places
+from bulkhead.config._command_line import WITHOUT_APP
 from bulkhead.config.inventory import Host, Inventory, from_data
 from bulkhead.errors import CancelledError, Error, FailedError, HostError, RefusedError, SettingsError
 from bulkhead.operations.commands.restore import fill
@@ -118,6 +119,7 @@ class Run:
         self.source.wait_for_copy.return_value = EMPTY
         self.source.remove_command.return_value = "REMOVE"
         self.target = create_autospec(TargetEnvironment, instance=True)
+        self.target.command_line = WITHOUT_APP
         self.target.name = self.target.place = "staging"
         self.target.primary = Host("db1", "", "", {})
         self.target.workers = [Host("worker1", "", "", {})]
