@@ -44,6 +44,9 @@ def new(
     operate(Request(directory, hosts, domain, app, app_directory, network, uploads, yes, notify, smtp))
 
 
+new.short_flags = {}  # its --app is a source, and has -a
+
+
 @operation(
     name="The environment's name, such as staging.",
     hosts="1 or 3 empty Debian hosts, as comma-separated [USER@]HOST[:PORT].",

@@ -258,3 +258,13 @@ def test_editing_keeps_comments_and_line_endings(tmp_path, newline):
         "last: 3",
         "",
     ]
+
+
+def test_app_option_has_a_short_flag_only_in_new():
+    short = {
+        command
+        for command in namespace.task_names
+        for option in namespace[command].get_arguments()
+        if option.name == "app" and option.nicknames
+    }
+    assert short == {"new"}
