@@ -350,6 +350,28 @@ def test_private_package_is_requested_only_from_its_index(
     assert ("/public/smallshelf/" in requested) == is_asked
 
 
+@only_long
+@pytest.mark.parametrize("place", ["file", "environment"])
+def test_hashed_package_is_requested_only_from_the_extra_index_that_has_it(
+    builder, shop, tmp_path, server, monkeypatch, place
+):
+    requested = []
+    monkeypatch.setattr(Index, "log_request", lambda self, *_: requested.append(self.path))
+    private = sdist(tmp_path / "served/private/smallshelf", "smallshelf", f"1.{len(place)}")
+    (private.parent / digest(private).partition(":")[2].strip()).touch()  # so that the page lists the hash
+    public = sdist(tmp_path / "served/public/tinyshelf", "tinyshelf")
+    shutil.copytree(builder.home / "wheels", tmp_path / "served/public/gunicorn")
+    index = f"http://{server}/private/"
+    option = f"--extra-index-url {index}\n" if place == "file" else ""
+    write(shop, {"requirements.txt": option + pin(private) + pin(public)})
+    secrets = {"PIP_INDEX_URL": f"http://{USER}:{quote(PASSWORD, safe='')}@{server}/public/"}
+    secrets |= {} if option else {"PIP_EXTRA_INDEX_URL": index}
+    release, _ = build(builder, shop, "smallshelf", "tinyshelf", secrets=secrets)
+    assert imported(release) == f"smallshelf 1.{len(place)} tinyshelf 1.0"
+    assert "/public/tinyshelf/" in requested
+    assert "/public/smallshelf/" not in requested
+
+
 def test_syntax_errors_do_not_fail_the_build(tmp_path):
     write(
         tmp_path, {"template.py": "{{ name }} = 1 +\n", "old.py": "print 'Python 2'\n", "shop.py": "x = 1\n"}
