@@ -213,6 +213,7 @@ class Connections:
         *,
         timeout_seconds: float | None = None,
         patience_seconds: float | None = None,
+        connected_seconds: float | None = None,
     ) -> dict[str, T | Error]:
         """Calls the function for all hosts in parallel. Returns the results by host name, in the given order.
         The result of a call that failed or took too long is an Error."""
@@ -222,6 +223,7 @@ class Connections:
             timeout_seconds=timeout_seconds,
             patience_seconds=patience_seconds,
             is_connected=lambda name: name in self._open,
+            connected_seconds=connected_seconds,
         )
 
     def _failure(self, host: Host, command: str, result: Result) -> HostError:
@@ -353,16 +355,18 @@ def map_hosts(
     timeout_seconds: float | None = None,
     patience_seconds: float | None = None,
     is_connected: Callable[[str], bool] = lambda _: False,
+    connected_seconds: float | None = None,
 ) -> dict[str, T | Error]:
     """Calls `function` for every host, PARALLEL_HOSTS at a time, not counting stragglers.
 
     A host's timeout starts with its call. Slow hosts get until `patience_seconds` if one is connected,
-    and so merely busy, or if more than a quarter are slow, because this machine is then the bottleneck."""
+    and so merely busy, or if more than a quarter are slow, because this machine is then the bottleneck.
+    `connected_seconds` replaces that limit for the connected hosts themselves."""
     targets = list(hosts)
     waiting = deque(targets)
     outcomes: queue.SimpleQueue[tuple[str, T | Exception]] = queue.SimpleQueue()
     results: dict[str, T | Error] = {}
-    calls = _Calls(timeout_seconds, patience_seconds, is_connected)
+    calls = _Calls(timeout_seconds, patience_seconds, is_connected, connected_seconds)
 
     def call(host: Host) -> None:
         try:
@@ -394,10 +398,15 @@ class _Calls:
     """The running calls of map_hosts(): which of them are stragglers, and which have timed out."""
 
     def __init__(
-        self, timeout: float | None, patience: float | None, is_connected: Callable[[str], bool]
+        self,
+        timeout: float | None,
+        patience: float | None,
+        is_connected: Callable[[str], bool],
+        connected: float | None = None,
     ) -> None:
         self.running: dict[str, float] = {}  # start times, by host
         self._timeout, self._patience, self._is_connected = timeout, patience, is_connected
+        self._connected = connected
         self._started = 0
         self._extended: set[str] = set()
         self._durations: list[float] = []  # of successful calls, sorted
@@ -432,6 +441,8 @@ class _Calls:
         late = {}
         for name in slow:
             limit = (self._patience if name in self._extended else None) or self._timeout
+            if self._connected and self._is_connected(name):
+                limit = self._connected
             if now - self.running[name] >= limit:
                 del self.running[name]
                 late[name] = LateError(name, limit)

@@ -39,6 +39,9 @@ PATIENCE_SECONDS = 10.0
 PATIENT_PROBE_SECONDS = 8.0
 # On a host under load, where the login and the probe's start take seconds too.
 LOADED_PROBE_SECONDS = 5.0
+# `status` waits this long for a host that has accepted the login. The probe's own limit grows with the load.
+_CONNECTED_SECONDS = 25.0
+_OVERLOADED_PROBE_SECONDS = 15.0
 # Public addresses are requested first: starting a probe on every host would inflate their response times.
 AHEAD_SECONDS = 0.3
 # Each starts several programs on every host. All at once, they would make a small host miss the timeouts.
@@ -112,7 +115,12 @@ def _gather(
     _join(requests, until=started + AHEAD_SECONDS)
     query = cloud_targets.Query(inventory)
     nodes = probe_hosts(
-        inventory, connections, [*map(inventory.host, hosts)], extra_parts=("updates",), only=only
+        inventory,
+        connections,
+        [*map(inventory.host, hosts)],
+        extra_parts=("updates",),
+        only=only,
+        waits_for_load=True,
     )
     _join(requests, until=started + HOSTS_TIMEOUT_SECONDS)
     timeout = Answer(None, round((time.monotonic() - started) * 1000), "timed out")
@@ -142,14 +150,18 @@ def probe_hosts(
     patient: bool = False,
     extra_parts: Sequence[str] = (),
     only: Collection[str] = (),
+    waits_for_load: bool = False,
 ) -> dict[str, HostFacts]:
     """Facts of these hosts, by name. Operations set `patient` for longer timeouts: they act on the result,
-    and must not mistake a busy host for a dead one."""
+    and must not mistake a busy host for a dead one. `waits_for_load` needs new connections: an old one does
+    not show that its host is alive."""
+    longer = {"connected_seconds": _CONNECTED_SECONDS} if waits_for_load else {}
     outcomes = connections.map_hosts(
         hosts,
-        lambda host: _probe(inventory, connections, host, patient, extra_parts, only),
+        lambda host: _probe(inventory, connections, host, patient, extra_parts, only, waits_for_load),
         timeout_seconds=PATIENCE_SECONDS if patient else HOSTS_TIMEOUT_SECONDS,
         patience_seconds=PATIENCE_SECONDS,
+        **longer,
     )
     nodes = {name: _as_node(name, node) for name, node in outcomes.items()}
     record = fence.newest(node.fence for node in nodes.values() if node.fence)
@@ -207,6 +219,7 @@ def _probe(
     patient: bool,
     extra_parts: Sequence[str],
     only: Collection[str] = (),
+    waits_for_load: bool = False,
 ) -> HostFacts:
     request = _request_for(inventory, host)
     if any(record.runs_application for record in tiers_of(inventory, host.name)):
@@ -223,6 +236,9 @@ def _probe(
         settings["limit_seconds"] = PATIENT_PROBE_SECONDS
     else:
         settings["loaded_limit_seconds"] = LOADED_PROBE_SECONDS
+    if waits_for_load:
+        settings["overloaded_limit_seconds"] = _OVERLOADED_PROBE_SECONDS
+    seconds = _CONNECTED_SECONDS if waits_for_load else PATIENCE_SECONDS
     settings["disks"] = disks.places(inventory, host)
     if mounted := disks.mounted_volumes(inventory, host):
         settings["volumes"] = mounted
@@ -233,10 +249,10 @@ def _probe(
     command = f"python3 -IS - {shlex.quote(json.dumps(settings))}"
     program = probes.with_secrets("node", request.secrets, functions=request.parts)
     try:
-        result = connections.run(host, command, input=program, timeout_seconds=PATIENCE_SECONDS)
+        result = connections.run(host, command, input=program, timeout_seconds=seconds)
         return parse_node(host.name, json.loads(result.stdout), inventory.suffix)
     except TimedOutError:
-        raise LateError(host.name, PATIENCE_SECONDS) from None
+        raise LateError(host.name, seconds) from None
     except CommandError as error:
         lines = error.output.strip().splitlines() or ["no output"]
         raise UnreachableError(host.name, f"the status probe failed: {lines[-1]}") from None

@@ -178,7 +178,10 @@ def main(secrets: dict[str, Any]) -> None:
     settings = {**json.loads(sys.argv[1]), "secrets": secrets}
     LIMIT.seconds = settings.get("limit_seconds", LIMIT.seconds)
     if "loaded_limit_seconds" in settings and is_loaded():
-        LIMIT.seconds = settings["loaded_limit_seconds"]
+        # With five processes waiting for each core, everything takes five times as long.
+        scaled = round(LIMIT.seconds * os.getloadavg()[0] / (os.cpu_count() or 1))
+        longest = settings.get("overloaded_limit_seconds", 0)
+        LIMIT.seconds = max(settings["loaded_limit_seconds"], min(scaled, longest))
     late = f"no response within {LIMIT.seconds:g} s"
     results: queue.SimpleQueue[tuple[str, Any, str | None]] = queue.SimpleQueue()
 

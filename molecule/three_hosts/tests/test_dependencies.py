@@ -28,6 +28,10 @@ def query(host, statement):
     return on(host, f"cd / && runuser -u postgres -- psql -XAtc {shlex.quote(statement)} journal")
 
 
+def cache_primary():
+    return next(cache["name"] for cache in healthy_status()["caches"] if cache["role"] == "primary")
+
+
 def ejected_servers(balancer, since):
     lines = on(balancer, f"journalctl --namespace='*' --unit haproxy --output cat --since @{since:.0f}")
     return {host for host in HOSTS if f"pool_web/{host} is DOWN" in lines}
@@ -57,6 +61,9 @@ def stall_host(host):
 @pytest.mark.parametrize("stall", shortened([stall_patroni, stall_host], [stall_patroni]))
 def test_stalled_primary_keeps_its_connections(stall):
     primary = healthy_status()["database"]["leader"]
+    if stall is stall_host and cache_primary() == primary:  # a frozen cache does close its connections
+        on(primary, "systemctl restart valkey-server")
+        wait_until(lambda: cache_primary() != primary, 60, "the cache has another primary")
     code = f"import os, psycopg; psycopg.connect(os.environ['DATABASE_URL']).execute('{SLEEP}')"
     with ThreadPoolExecutor() as pool:
         session = pool.submit(
@@ -72,7 +79,7 @@ def test_stalled_primary_keeps_its_connections(stall):
 
 @only_long
 def test_requests_wait_for_the_caches_next_primary():
-    primary = next(cache["name"] for cache in healthy_status()["caches"] if cache["role"] == "primary")
+    primary = cache_primary()
     clients, started = clients_at(HOSTS), time.time()
     with (
         frozen(primary, "valkey-watch valkey-server"),

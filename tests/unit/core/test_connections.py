@@ -142,6 +142,19 @@ def test_slow_hosts_keep_their_slots(monkeypatch, load_file, is_connected, runna
     assert results["app0"] is False
 
 
+def test_only_connected_hosts_get_the_longest_timeout() -> None:
+    results = map_hosts(
+        hosts(2),
+        lambda _: threading.Event().wait(1),
+        timeout_seconds=0.01,
+        patience_seconds=0.02,
+        is_connected=lambda name: name == "app0",
+        connected_seconds=60,
+    )
+    assert results["app0"] is False
+    assert isinstance(results["app1"], UnreachableError)
+
+
 def test_time_in_the_queue_does_not_count_toward_the_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connections, "PARALLEL_HOSTS", 1)
     hanging = threading.Event()
