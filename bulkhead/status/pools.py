@@ -156,7 +156,8 @@ def in_roles(pool: Pool, expected: Collection[str]) -> Pool:
         states = {
             lb: "standby" if state == "down" and not serves else state for lb, state in server.states.items()
         }
-        healthy = set(states.values()) == {"up" if serves else "standby"}
+        # A busy server misses a single check now and then, and keeps its connections.
+        healthy = set(states.values()) <= ({"up", "going down"} if serves else {"standby"})
         servers.append(Server(server.name, states, server.sessions, healthy))
     return Pool(pool.name, pool.backend, tuple(servers))
 
