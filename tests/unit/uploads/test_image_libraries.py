@@ -37,7 +37,9 @@ def test_wagtail_site_and_libraries_work_on_a_disk_and_in_a_bucket(options, tmp_
     with loopback.pooled_postgres() as port:
         database = {"HOST": "127.0.0.1", "PORT": str(port), "NAME": "postgres", "SSLMODE": "disable"}
         site.environment |= {f"DATABASE_{name}": value for name, value in database.items()}
+        login = "{DATABASE_USER}:{DATABASE_PASSWORD}".format_map(site.environment)
         site.environment |= {
+            "DATABASE_URL": f"postgresql://{login}@127.0.0.1:{port}/postgres?sslmode=disable",
             "DATABASE_POOLING": "transaction",
             "MEDIA_ROOT": f"{tmp_path}/media",
             "QUEUES": "",
