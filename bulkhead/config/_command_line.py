@@ -18,9 +18,9 @@ class CommandLine:
 
     def of(self, operation: str) -> str:
         """The line of an operation, as the lock and the ledger name it."""
-        words = operation.split(" ")
-        end = 3 if words[0] == "--environment" else 1
-        return self(" ".join(words[:end]), *words[end:])
+        arguments = operation.split(" ")
+        end = 3 if arguments[0] == "--environment" else 1
+        return self(" ".join(arguments[:end]), *arguments[end:])
 
 
 WITHOUT_APP = CommandLine()

@@ -43,11 +43,12 @@ def _with_origin(line: str, extras: Sequence[str], environment: Mapping[str, str
 def _page(url: str, environment: Mapping[str, str]) -> str:
     """Empty if it cannot be read. pip then asks every index, and reports any error."""
     try:
-        request = urllib.request.Request(url)  # noqa: S310  # only HTTP and HTTPS
+        request = urllib.request.Request(url)  # noqa: S310  # with_origins() passes only HTTP and HTTPS
         host = urllib.parse.urlsplit(url).hostname or ""
         if login := netrc.netrc(environment["NETRC"]).authenticators(host):
             token = base64.b64encode(f"{login[0]}:{login[2]}".encode()).decode()
             request.add_unredirected_header("Authorization", f"Basic {token}")
+        # S310 warns of file: URLs, which with_origins() has left out.
         with urllib.request.urlopen(request, timeout=_TIMEOUT_SECONDS) as response:  # noqa: S310
             # Some private indexes redirect to the public one for packages that they lack.
             is_own = urllib.parse.urlsplit(response.url).hostname == host

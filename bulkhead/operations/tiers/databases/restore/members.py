@@ -90,7 +90,7 @@ class _PatroniMembers(_RestoreProgram):
             if member is not None and member.state == patroni.CLONING and _copied(nodes, host) != reported:
                 until = time.monotonic() + STUCK_SECONDS
                 note(reported := _copied(nodes, host))
-            time.sleep(POLL_SECONDS)  # between polls
+            time.sleep(POLL_SECONDS)  # not poll_until: progress extends the deadline
         raise self._failure(
             host, f"it is not streaming ({member.state if member else 'not a member'})", CAUSE
         )
