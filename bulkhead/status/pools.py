@@ -12,6 +12,8 @@ from bulkhead.status.codes import Code
 from bulkhead.status.judge import Judge
 
 Seen = Mapping[str, haproxy.Statistics]  # by load balancer
+# A busy server misses a single check now and then. It stays in the pool, and keeps its connections.
+IN_SERVICE = frozenset({"up", "going down"})
 
 
 @dataclass(frozen=True)
@@ -57,7 +59,7 @@ def pool_of(judge: Judge, name: str, backend: str, group: str, by_balancer: Seen
         entries = {lb: members.get(host.name) for lb, members in backends.items()}
         states = {lb: server.state if server else "missing" for lb, server in entries.items()}
         sessions = sum(server.sessions for server in entries.values() if server)
-        servers.append(Server(host.name, states, sessions, set(states.values()) == {"up"}))
+        servers.append(Server(host.name, states, sessions, set(states.values()) <= IN_SERVICE))
     return Pool(name, backend, tuple(servers))
 
 
@@ -117,7 +119,7 @@ def _check_servers(judge: Judge, pools: list[Pool]) -> None:
 def _recovery_hint(judge: Judge, pool: Pool, lb: str) -> str:
     """The command that restores the first server that this load balancer does not use."""
     rollout = operations.open_rollout(judge)
-    server = next((candidate for candidate in pool.servers if candidate.states[lb] != "up"), None)
+    server = next((candidate for candidate in pool.servers if candidate.states[lb] not in IN_SERVICE), None)
     if server is None:
         return judge.journal(lb, "haproxy")
     if rollout is not None and (server.name, pool.name) in rollout.made:
@@ -156,8 +158,7 @@ def in_roles(pool: Pool, expected: Collection[str]) -> Pool:
         states = {
             lb: "standby" if state == "down" and not serves else state for lb, state in server.states.items()
         }
-        # A busy server misses a single check now and then, and keeps its connections.
-        healthy = set(states.values()) <= ({"up", "going down"} if serves else {"standby"})
+        healthy = set(states.values()) <= (IN_SERVICE if serves else {"standby"})
         servers.append(Server(server.name, states, server.sessions, healthy))
     return Pool(pool.name, pool.backend, tuple(servers))
 

@@ -9,7 +9,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from bulkhead.status.pools import Pool
+from bulkhead.status.pools import IN_SERVICE, Pool
 from bulkhead.status.tier import Section
 from bulkhead.status.tiers.app_servers.traffic import PoolTraffic, outcome
 from bulkhead.status.units import duration
@@ -86,7 +86,8 @@ def _internal_pool(table: Table, pool: Pool, balancers: list[str]) -> None:
     """Shows only the servers that serve: the others are on standby."""
     style = GOOD if all(server.is_healthy for server in pool.servers) else BAD
     serving = [
-        " ".join(server.name for server in pool.servers if server.states.get(balancer) == "up") or "none"
+        " ".join(server.name for server in pool.servers if server.states.get(balancer) in IN_SERVICE)
+        or "none"
         for balancer in balancers
     ]
     sessions = sum(server.sessions for server in pool.servers)
@@ -98,12 +99,13 @@ def _counted(states: Iterable[str]) -> Text:
     for state in states:
         counts[state] = counts.get(state, 0) + 1
     text = ", ".join(f"{count} {state}" for state, count in sorted(counts.items(), key=lambda pair: -pair[1]))
-    return styled(text, GOOD if set(counts) <= {"up", "standby"} else BAD)
+    return styled(text, GOOD if set(counts) <= {*IN_SERVICE, "standby"} else BAD)
 
 
 def _state(state: str) -> Text:
-    style = {"up": GOOD, "standby": QUIET, "drained": "yellow", "going up": "yellow", "maintenance": "yellow"}
-    return styled(state, style.get(state, BAD))
+    if state in ("drained", "going up", "going down", "maintenance"):
+        return styled(state, "yellow")
+    return styled(state, {"up": GOOD, "standby": QUIET}.get(state, BAD))
 
 
 def sections(view: View) -> list[Section]:

@@ -8,7 +8,7 @@ from bulkhead.node.brokers import probe
 from bulkhead.node.brokers.login import broker_login
 from bulkhead.status.codes import Code
 from bulkhead.status.judge import Judge
-from bulkhead.status.pools import Pool, Seen, pool_of, states_of
+from bulkhead.status.pools import IN_SERVICE, Pool, Seen, pool_of, states_of
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
 from bulkhead.status.tiers.brokers import members, queues, screen
 from bulkhead.status.tiers.brokers.facts import queues_of
@@ -26,7 +26,7 @@ def _broker_pool(judge: Judge, by_balancer: Seen) -> Pool:
         node = judge.facts.nodes[server.name]
         member = node.broker.member(server.name) if node.broker else None
         if not server.is_healthy and member is not None and member.running and not member.drained:
-            lb = next(name for name, state in server.states.items() if state != "up")
+            lb = next(name for name, state in server.states.items() if state not in IN_SERVICE)
             message = f"{server.name} should be up in pool {pool.name}: {states_of(server)}"
             judge.report(Code.broker_misrouted, server.name, message, judge.journal(lb, "haproxy"))
     return pool
