@@ -6,15 +6,21 @@ import base64
 import http.client
 import netrc
 import re
+import ssl
+import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from bulkhead.node.build_release.locks import ORIGIN, Lock
+from bulkhead.node.errors import Refusal
 
 _TIMEOUT_SECONDS = 15
 _PARALLEL_REQUESTS = 8
+# An index in a bucket responds with 403 for a package that it lacks.
+_MISSING = (http.HTTPStatus.FORBIDDEN, http.HTTPStatus.NOT_FOUND)
+_CA_VARIABLES = ("PIP_CERT", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE")
 
 
 def indexes(lock: Lock, option: str = "(?:extra-)?index-url") -> list[str]:
@@ -27,31 +33,76 @@ def with_origins(lock: Lock, environment: Mapping[str, str]) -> list[str]:
     urls = [*indexes(lock, "extra-index-url"), *environment.get("PIP_EXTRA_INDEX_URL", "").split()]
     extras = [url.rstrip("/") for url in urls if url.startswith(("http://", "https://"))]
     with ThreadPoolExecutor(_PARALLEL_REQUESTS) as pool:
-        return list(pool.map(lambda line: _with_origin(line, extras, environment), lock.hashed))
+        return list(pool.map(lambda line: _with_origin(line, extras, lock, environment), lock.hashed))
 
 
-def _with_origin(line: str, extras: Sequence[str], environment: Mapping[str, str]) -> str:
-    name, hashes = re.match(r"([\w.-]+)(\[.*?\])? *==", line), re.findall(r"--hash=\w+:(\w+)", line)
-    if name and hashes and ORIGIN not in line:
-        for index in extras:
-            page = _page(f"{index}/{re.sub(r'[-_.]+', '-', name[1]).lower()}/", environment)
-            if all(digest in page for digest in hashes):
-                return f"{line}{ORIGIN}{index}"
+def _with_origin(line: str, extras: Sequence[str], lock: Lock, environment: Mapping[str, str]) -> str:
+    pin = re.match(r"([\w.-]+)(?:\[.*?\])? *== *([^\s;]+)", line)
+    if not pin or ORIGIN in line:
+        return line
+    name, version = re.sub(r"[-_.]+", "-", pin[1]).lower(), pin[2]
+    for index in extras:
+        try:
+            page = _page(f"{index}/{name}/", lock, environment)
+        except (OSError, ValueError, http.client.HTTPException, netrc.NetrcParseError) as error:
+            if not lock.needs_extra_indexes:
+                continue
+            raise Refusal(
+                f"cannot read the package index {index} ({error}), so pip would ask the public index for "
+                "private packages.\n  Check the URL and its credentials in builder_secrets. "
+                "For a private CA, set PIP_CERT there."
+            ) from None
+        if _lists(page, version, re.findall(r"--hash=\w+:(\w+)", line)):
+            return f"{line}{ORIGIN}{index}"
     return line
 
 
-def _page(url: str, environment: Mapping[str, str]) -> str:
-    """Empty if it cannot be read. pip then asks every index, and reports any error."""
+def _lists(page: str, version: str, hashes: Sequence[str]) -> bool:
+    """Whether the page has these files. If it has no SHA-256 hashes, the version decides."""
+    if re.search(r"\b[0-9a-f]{64}\b", page):
+        return all(digest in page for digest in hashes)
+    return bool(re.search(rf"-{re.escape(version)}(-|\.tar\.|\.zip)", urllib.parse.unquote(page)))
+
+
+def _page(url: str, lock: Lock, environment: Mapping[str, str]) -> str:
+    """Empty if the index lacks the package."""
+    request = urllib.request.Request(url)  # noqa: S310  # with_origins() passes only HTTP and HTTPS
+    host = urllib.parse.urlsplit(url).hostname or ""
+    if login := netrc.netrc(environment["NETRC"]).authenticators(host):
+        token = base64.b64encode(f"{login[0]}:{login[2]}".encode()).decode()
+        request.add_unredirected_header("Authorization", f"Basic {token}")
     try:
-        request = urllib.request.Request(url)  # noqa: S310  # with_origins() passes only HTTP and HTTPS
-        host = urllib.parse.urlsplit(url).hostname or ""
-        if login := netrc.netrc(environment["NETRC"]).authenticators(host):
-            token = base64.b64encode(f"{login[0]}:{login[2]}".encode()).decode()
-            request.add_unredirected_header("Authorization", f"Basic {token}")
-        # S310 warns of file: URLs, which with_origins() has left out.
-        with urllib.request.urlopen(request, timeout=_TIMEOUT_SECONDS) as response:  # noqa: S310
+        with _opener(request, lock, environment).open(request, timeout=_TIMEOUT_SECONDS) as response:
             # Some private indexes redirect to the public one for packages that they lack.
             is_own = urllib.parse.urlsplit(response.url).hostname == host
             return str(response.read().decode(errors="replace")) if is_own else ""
-    except (OSError, ValueError, KeyError, http.client.HTTPException, netrc.NetrcParseError):
-        return ""
+    except urllib.error.HTTPError as error:
+        if error.code in _MISSING or urllib.parse.urlsplit(error.url).hostname != host:
+            return ""
+        raise
+
+
+def _opener(
+    request: urllib.request.Request, lock: Lock, environment: Mapping[str, str]
+) -> urllib.request.OpenerDirector:
+    """Connects as pip does, with its certificates, trusted hosts and proxy."""
+    host = urllib.parse.urlsplit(request.full_url).hostname or ""
+    context = ssl.create_default_context()
+    for bundle in filter(None, map(environment.get, _CA_VARIABLES)):
+        context.load_verify_locations(bundle)
+    if certificate := environment.get("PIP_CLIENT_CERT"):
+        context.load_cert_chain(certificate)
+    if {host, request.host} & {
+        *indexes(lock, "trusted-host"),
+        *environment.get("PIP_TRUSTED_HOST", "").split(),
+    }:
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    lowered = {name.lower(): value for name, value in environment.items()}
+    proxy = lowered.get("pip_proxy") or lowered.get(f"{request.type}_proxy")
+    is_direct = any(
+        f".{host}".endswith(f".{name}") for name in re.findall(r"\w[\w.-]*", lowered.get("no_proxy", ""))
+    )
+    return urllib.request.build_opener(
+        urllib.request.HTTPSHandler(context=context),
+        urllib.request.ProxyHandler({request.type: proxy} if proxy and not is_direct else {}),
+    )

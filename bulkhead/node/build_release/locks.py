@@ -31,6 +31,7 @@ class Lock:
     hashed: tuple[str, ...] = ()
     direct: tuple[str, ...] = ()  # without a hash: Git commits, for example
     directories: tuple[str, ...] = ()  # of the source, relative to its root
+    needs_extra_indexes: bool = False  # whether the build fails if one cannot be read
 
 
 def parse(text: str) -> Lock:

@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -160,7 +161,7 @@ def _install(
     """Installs the packages and returns notes for the operator."""
     debian, secrets = order.get("debian", []), order.get("secrets", {})
     text, credentials = separated(order.get("lock", ""), secrets)
-    locked = locks.parse(text)
+    locked = replace(locks.parse(text), needs_extra_indexes=order.get("needs_extra_indexes", False))
     key = [*locked.options, *locked.hashed, *locked.direct, *debian]
     if "lock" not in order:  # from 0.1.0
         file = source / order["requirements"]

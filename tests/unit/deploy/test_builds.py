@@ -15,6 +15,7 @@ import pytest
 from build_fakes import Builder, content, sdist
 from uv import find_uv_bin
 
+from bulkhead.errors import FailedError
 from bulkhead.node.build_release import environments, tools
 from bulkhead.node.release.receive import unpack
 from bulkhead.operations.releases.build import additions
@@ -358,7 +359,8 @@ def test_hashed_package_is_requested_only_from_the_extra_index_that_has_it(
     requested = []
     monkeypatch.setattr(Index, "log_request", lambda self, *_: requested.append(self.path))
     private = sdist(tmp_path / "served/private/smallshelf", "smallshelf", f"1.{len(place)}")
-    (private.parent / digest(private).partition(":")[2].strip()).touch()  # so that the page lists the hash
+    if place == "file":  # the page then lists the hash; otherwise it has none
+        (private.parent / digest(private).partition(":")[2].strip()).touch()
     public = sdist(tmp_path / "served/public/tinyshelf", "tinyshelf")
     shutil.copytree(builder.home / "wheels", tmp_path / "served/public/gunicorn")
     index = f"http://{server}/private/"
@@ -370,6 +372,24 @@ def test_hashed_package_is_requested_only_from_the_extra_index_that_has_it(
     assert imported(release) == f"smallshelf 1.{len(place)} tinyshelf 1.0"
     assert "/public/tinyshelf/" in requested
     assert "/public/smallshelf/" not in requested
+
+
+@only_long
+def test_extra_index_that_cannot_be_read_stops_only_a_new_project(
+    builder, shop, tmp_path, server, monkeypatch
+):
+    requested = []
+    monkeypatch.setattr(Index, "log_request", lambda self, *_: requested.append(self.path))
+    public = sdist(tmp_path / "served/public/tinyshelf", "tinyshelf", "1.77")
+    shutil.copytree(builder.home / "wheels", tmp_path / "served/public/gunicorn")
+    index = f"http://localhost:{server.partition(':')[2]}/private"  # a host without credentials
+    write(shop, {"requirements.txt": f"--extra-index-url {index}\n{pin(public)}"})
+    secrets = {"PIP_INDEX_URL": f"http://{USER}:{quote(PASSWORD, safe='')}@{server}/public/"}
+    with pytest.raises(FailedError, match=rf"{index} \(HTTP Error 401"):
+        build(builder, shop, "tinyshelf", secrets=secrets, checks={"version": 3})
+    assert "/public/tinyshelf/" not in requested
+    release, _ = build(builder, shop, "tinyshelf", secrets=secrets, checks={"version": 2})
+    assert imported(release) == "tinyshelf 1.77"
 
 
 def test_syntax_errors_do_not_fail_the_build(tmp_path):
