@@ -134,6 +134,8 @@ def observe_progress(clients: ThreadPoolExecutor) -> dict[str, object]:
 def observe_sites() -> dict[str, object]:
     blog = {"Host": "BLOG.example:443", "Authorization": "Basic dGVhbTpzZWNyZXQ="}  # team:secret
     results: dict[str, object] = {"no login": [request("GET"), request("GET", Host="blog.example")]}
+    names = ("a.b.Blog.example.:443", "www.blog.example", "myblog.example", "a.blog.example.org")
+    results["subdomains"] = [request("GET", Host=name) for name in names]
     share = int(sys.argv[-1])
     with ThreadPoolExecutor(share) as clients:
         stuck = [clients.submit(request, "GET", "/stuck", **blog) for _ in range(share)]

@@ -90,10 +90,10 @@ def test_switchover_waits_for_running_requests_but_not_for_streams_or_held_ones(
     assert counts == {"idle": 0, "running": 1, "one streaming, one held": 0, "finished": 0}
 
 
-def test_second_site_has_its_own_login_and_share_of_connections(lose_primary):
+def test_second_site_has_its_own_names_login_and_share_of_connections(lose_primary):
     blog = {
         "suffix": "-blog",
-        "names": ["blog.example"],
+        "names": ["blog.example", "*.blog.example"],
         "check_host": "blog.example",
         "login": {"user": "team"},
     }
@@ -102,8 +102,14 @@ def test_second_site_has_its_own_login_and_share_of_connections(lose_primary):
     share = filters.haproxy_public_connections([], 8, pages=True) // 2
     statuses = lose_primary(
         *("--sites", str(share)),
+        haproxy_public_names=["www.blog.example"],
         haproxy_sites=[blog],
         haproxy_site_passwords={"-blog": "secret"},
         haproxy_memory_megabytes=8,
     )
-    assert statuses == {"no login": [200, 401], "full": [200, 503], "stuck": [200]}
+    assert statuses == {
+        "no login": [200, 401],
+        "subdomains": [401, 200, 200, 200],
+        "full": [200, 503],
+        "stuck": [200],
+    }
