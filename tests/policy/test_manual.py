@@ -123,3 +123,16 @@ def test_references_to_the_manual_resolve() -> None:
         if not (ROOT / name).is_file() or (anchor and anchor not in anchors(ROOT / name)):
             broken.append(reference)
     assert broken == []
+
+
+def test_figures_of_the_readme_are_on_the_pages_that_it_cites() -> None:
+    table = (ROOT / "README.md").read_text().partition("## Figures")[2].partition("\n## ")[0]
+    rows = [line.split(" | ") for line in table.splitlines() if line.startswith("| ")][2:]
+    assert rows
+    page = ""
+    for event, result in rows:
+        if link := re.search(r"\]\(([^)#]+)", event):  # a row without one continues the previous row
+            page = (ROOT / link[1]).read_text()
+        figures = re.findall(r"\d+ (?:s\b|of \d+)", result.replace(",", ""))
+        figures += [f"{minutes}:" for minutes in re.findall(r"(\d+) min\b", result)]
+        assert [figure for figure in figures if not re.search(rf"\b{figure}", page)] == []
