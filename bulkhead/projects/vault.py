@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from bulkhead.config import inventory, site
+from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.config.inventory import _Select
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets import APPLICATION_SECRETS
@@ -68,7 +69,7 @@ def set_secret(name: str, *, select: _Select | None = None) -> None:
     if name == site.LOGIN_VARIABLE:
         change = {own.footprint.identifier(name): value}
     file.completed(file.values | change, vault=False).save()
-    command = "bulkhead converge" if name == site.LOGIN_VARIABLE else own.command_line("deploy")
+    command = "bulkhead converge" if name in {site.LOGIN_VARIABLE, *PROVIDED} else own.command_line("deploy")
     print(streams.typed_again(f"Set {name} in {file.path}. To apply it, run: {command}"))
 
 
