@@ -41,27 +41,28 @@ def _with_origin(line: str, extras: Sequence[str], lock: Lock, environment: Mapp
     if not pin or ORIGIN in line:
         return line
     name, version = re.sub(r"[-_.]+", "-", pin[1]).lower(), pin[2]
+    hashes = re.findall(r"--hash=\w+:(\w+)", line)
     for index in extras:
         try:
             page = _page(f"{index}/{name}/", lock, environment)
         except (OSError, ValueError, http.client.HTTPException, netrc.NetrcParseError) as error:
-            if not lock.needs_extra_indexes:
+            if not lock.strict_indexes:
                 continue
             raise Refusal(
                 f"cannot read the package index {index} ({error}), so pip would ask the public index for "
                 "private packages.\n  Check the URL and its credentials in builder_secrets. "
                 "For a private CA, set PIP_CERT there."
             ) from None
-        if _lists(page, version, re.findall(r"--hash=\w+:(\w+)", line)):
+        has_files = hashes and all(digest in page for digest in hashes)
+        if has_files or (lock.strict_indexes and _lists_only_by_name(page, version)):
             return f"{line}{ORIGIN}{index}"
     return line
 
 
-def _lists(page: str, version: str, hashes: Sequence[str]) -> bool:
-    """Whether the page has these files. If it has no SHA-256 hashes, the version decides."""
-    if re.search(r"\b[0-9a-f]{64}\b", page):
-        return all(digest in page for digest in hashes)
-    return bool(re.search(rf"-{re.escape(version)}(-|\.tar\.|\.zip)", urllib.parse.unquote(page)))
+def _lists_only_by_name(page: str, version: str) -> bool:
+    """Whether the page has a file of this version, and no SHA-256 hashes."""
+    file = rf"-{re.escape(version)}(-|\.tar\.|\.zip)"
+    return bool(re.search(file, urllib.parse.unquote(page))) and not re.search(r"\b[0-9a-f]{64}\b", page)
 
 
 def _page(url: str, lock: Lock, environment: Mapping[str, str]) -> str:

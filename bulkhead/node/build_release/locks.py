@@ -31,7 +31,7 @@ class Lock:
     hashed: tuple[str, ...] = ()
     direct: tuple[str, ...] = ()  # without a hash: Git commits, for example
     directories: tuple[str, ...] = ()  # of the source, relative to its root
-    needs_extra_indexes: bool = False  # whether the build fails if one cannot be read
+    strict_indexes: bool = False  # an extra index must be readable, and needs to list no hashes
 
 
 def parse(text: str) -> Lock:

@@ -161,7 +161,7 @@ def _install(
     """Installs the packages and returns notes for the operator."""
     debian, secrets = order.get("debian", []), order.get("secrets", {})
     text, credentials = separated(order.get("lock", ""), secrets)
-    locked = replace(locks.parse(text), needs_extra_indexes=order.get("needs_extra_indexes", False))
+    locked = replace(locks.parse(text), strict_indexes=order.get("strict_indexes", False))
     key = [*locked.options, *locked.hashed, *locked.direct, *debian]
     if "lock" not in order:  # from 0.1.0
         file = source / order["requirements"]

@@ -368,7 +368,7 @@ def test_hashed_package_is_requested_only_from_the_extra_index_that_has_it(
     write(shop, {"requirements.txt": option + pin(private) + pin(public)})
     secrets = {"PIP_INDEX_URL": f"http://{USER}:{quote(PASSWORD, safe='')}@{server}/public/"}
     secrets |= {} if option else {"PIP_EXTRA_INDEX_URL": index}
-    release, _ = build(builder, shop, "smallshelf", "tinyshelf", secrets=secrets)
+    release, _ = build(builder, shop, "smallshelf", "tinyshelf", secrets=secrets, checks={"version": 3})
     assert imported(release) == f"smallshelf 1.{len(place)} tinyshelf 1.0"
     assert "/public/tinyshelf/" in requested
     assert "/public/smallshelf/" not in requested

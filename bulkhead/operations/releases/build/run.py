@@ -138,7 +138,7 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
         "frontends": [frontend.model_dump() for frontend in application.frontends],
         "directory": build_inputs.directory,
         "lock": lock,
-        "needs_extra_indexes": application.checks.version >= 3,
+        "strict_indexes": application.checks.version >= 3,
         "debian": inputs.debian_packages(application),
         "placeholders": placeholders(application, varying),
         "writable": sorted(application.links),
