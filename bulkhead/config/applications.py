@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from bulkhead.config._footprint import CACHE_PORT, CATCH_UP_PORT, USER_ID, Footprint  # noqa: F401  # 0.4.0 exported these
+from bulkhead.config._footprint import Footprint
 
 Variables = Mapping[str, Any]
 

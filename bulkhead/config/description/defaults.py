@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from bulkhead.config._footprint import FIRST_PORT, PORTS_PER_SLOT, SLOT_PORTS, Footprint  # noqa: F401  # 0.4.0 exported these
+from bulkhead.config._footprint import Footprint
 from bulkhead.config.capacity.sizes import HostCapacity, Nodes, shared, sized, unknown
 
 # Timeouts, each of which must be longer than the previous one.
