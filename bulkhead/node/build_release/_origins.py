@@ -67,7 +67,8 @@ def _lists_only_by_name(page: str, version: str) -> bool:
 
 def _page(url: str, lock: Lock, environment: Mapping[str, str]) -> str:
     """Empty if the index lacks the package."""
-    request = urllib.request.Request(url)  # noqa: S310  # with_origins() passes only HTTP and HTTPS
+    # A file: URL would read a local file, but with_origins() keeps only http:// and https:// indexes.
+    request = urllib.request.Request(url)  # noqa: S310  # the scheme is checked, see above
     host = urllib.parse.urlsplit(url).hostname or ""
     if login := netrc.netrc(environment["NETRC"]).authenticators(host):
         token = base64.b64encode(f"{login[0]}:{login[2]}".encode()).decode()

@@ -90,7 +90,8 @@ class _PatroniMembers(_RestoreProgram):
             if member is not None and member.state == patroni.CLONING and _copied(nodes, host) != reported:
                 until = time.monotonic() + STUCK_SECONDS
                 note(reported := _copied(nodes, host))
-            time.sleep(POLL_SECONDS)  # not poll_until: progress extends the deadline
+            # Patroni sends no events. poll_until() has a fixed deadline, and here progress extends it.
+            time.sleep(POLL_SECONDS)  # poll interval
         raise self._failure(
             host, f"it is not streaming ({member.state if member else 'not a member'})", CAUSE
         )
