@@ -41,12 +41,7 @@ class Scopes:
         """The value for an additional application, or for the first. Raises AnsibleError."""
         variables = self._of(application)
         if (application, name) not in self._fingerprints:
-            self._started.add((application, name))
-            template = variables[name]
-            references = _references(template)
-            for own in (application, *(self._additional() if "per_application" in references else ())):
-                for reference in sorted(references & self._derived & self._of(own).keys()):
-                    self._try(own, reference)
+            template, references = variables[name], self._prepare(application, name)
             key = id(template), self._inputs(application, references)
             if key not in self._results:
                 value = self._templar.copy_with_new_env(available_variables=variables).template(template)
@@ -54,9 +49,21 @@ class Scopes:
             variables[name], self._fingerprints[application, name], _ = self._results[key]
         return variables[name]
 
+    def _prepare(self, application: str, name: str) -> set[str]:
+        """Evaluates the variable's inputs, and returns its references."""
+        self._started.add((application, name))
+        references = _references(self._of(application)[name])
+        for own in (application, *(self._additional() if "per_application" in references else ())):
+            for reference in sorted(references & self._derived & self._of(own).keys()):
+                self._try(own, reference)
+        return references
+
     def _try(self, application: str, name: str) -> None:
         """A variable that fails keeps its template, so that only those fail that really need it."""
-        if (application, name) not in self._started:
+        if (application, name) in self._started:
+            return
+        # An additional application rarely needs what is collected from all, which takes quadratic time.
+        if "per_application" not in self._prepare(application, name) or application == _FIRST:
             with contextlib.suppress(AnsibleError):
                 self.value(application, name)
 
@@ -88,9 +95,13 @@ class Scopes:
 
 
 def _references(value: Any) -> set[str]:
-    """Every word in the value's templates."""
+    """The words in the value's templates, except the names of filters that read only their arguments.
+
+    A filter may have a variable's name. Evaluating that variable for every application takes quadratic time.
+    """
     if isinstance(value, str):
-        return set(re.findall(r"\w+", value)) if "{{" in value or "{%" in value else set()
+        words = re.findall(r"(\|\s*)?(\w+)", value) if "{{" in value or "{%" in value else ()
+        return {word for is_filter, word in words if not is_filter or word in _IMPLICIT_READERS}
     if isinstance(value, dict):
         value = [*value, *value.values()]
     return set().union(*map(_references, value)) if isinstance(value, list | tuple) else set()

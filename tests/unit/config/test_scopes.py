@@ -7,7 +7,7 @@ from ansible.errors import AnsibleError
 from ansible.template import Templar, trust_as_template
 
 from bulkhead.config.places import FILES
-from bulkhead.preflight._scopes import _IMPLICIT_READERS, Scopes
+from bulkhead.preflight._scopes import _IMPLICIT_READERS, Scopes, _references
 
 
 def hosts(**templates):
@@ -46,6 +46,11 @@ def test_broken_variable_fails_only_those_that_need_it():
 def test_value_is_not_rendered_twice():
     one, _ = hosts(volumes="{{ '{{ missing }}' }}", media_root="{{ volumes }}")
     assert one.value("", "media_root") == "{{ missing }}"
+
+
+def test_filter_does_not_refer_to_the_variable_of_its_name():
+    assert _references("{{ volumes | haproxy_pools(node_address) }}") == {"volumes", "node_address"}
+    assert "memory_share" in _references("{{ 1 | memory_share }}")
 
 
 def test_filters_that_read_a_hosts_variables_are_known():
