@@ -1,12 +1,14 @@
 """The promises of docs/dead-host.md and docs/dns.md. The tests share one cluster."""
 
+import json
 import re
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import astuple, replace
 
 import pytest
-from name_service import RECORDS, TTL, DnsSite, zone_lacks
+from name_service import RECORDS, DnsSite, zone_lacks
 
 from bulkhead.config import inventory
 from bulkhead.errors import RefusedError
@@ -25,7 +27,7 @@ from tests.lab_operator import (
     take_backup,
 )
 from tests.load import Load
-from tests.ordinary.visitors import FAILING_SECONDS, clients_at, visitors
+from tests.ordinary.visitors import FAILING_SECONDS, Visits, clients_at, visitors
 from tests.pebble import shell
 from tests.scenario import wait_until
 from tests.sequence.site import Site
@@ -118,6 +120,15 @@ def log_times(host: str, pattern: str, since: float) -> list[float]:
     return [float(line.split()[0]) - since for line in shell(container(host), journal).splitlines()]
 
 
+def _save_timeline(fault: str, role: str, before: Visits, after: Visits, events: dict[str, float]) -> None:
+    """For bench/dead-host-chart. Times count from the fault."""
+    earlier = [replace(visit, sent=visit.sent + before.started - after.started) for visit in before]
+    timeline = {"role": role, "events": events, "visits": [astuple(visit) for visit in (*earlier, *after)]}
+    file = STATE.parent / f"logs/dead_host.{fault}.json"
+    file.parent.mkdir(exist_ok=True)
+    file.write_text(json.dumps(timeline))
+
+
 def test_rules_for_uploads_and_dns_select_series_that_exist() -> None:
     assert_series_exist("dead_host")
 
@@ -131,14 +142,17 @@ def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str)
     clients, site = clients_at(sorted(set(HOSTS) - {host})), DnsSite(inventory.load())
     clients[THROUGH_DNS] = lambda: site.attempt("GET", "/", "")[1]
     with load.counted(f"{host} ({role}) is {fault}, misses a deploy and returns"):
+        with visitors("all hosts are up", clients) as before:
+            pass
         with down(host, fault=fault):
             failed_at = time.time()
             load.note_crash()
             with visitors(f"{host} ({role}) is {fault}", clients) as visits:
                 dns_seconds = wait_until(lambda: zone_lacks(host), RECOVERY_SECONDS, "it has left DNS")
                 alert = webhook.wait_for("host_unreachable", RECOVERY_SECONDS, host=host)
-            print(f"  out of DNS after {dns_seconds:.0f} s (TTL {TTL} s)")
-            print(f"  notification after {alert.time - failed_at:.0f} s")
+            events = {"out of DNS": dns_seconds, "notification": alert.time - failed_at}
+            print(*(f"  {event} after {seconds:.0f} s" for event, seconds in events.items()), sep="\n")
+            _save_timeline(fault, role, before, visits, events)
             with load.counted(f"deploy --skip {host}") as counts:
                 assert f"Left out {host}" in deploy_with_migration("--skip", host)
             assert zone_lacks(host)
@@ -158,6 +172,7 @@ def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str)
         assert max(stops) < LEAVE_SECONDS
     assert webhook.requests("/pagerduty")[0]["message"]["routing_key"] == "integration-key"
     assert not counts.failed
+    assert before.failed() == []
     assert dns_seconds < DNS_SECONDS
     assert [visit for visit in visits.failed(after=FAILING_SECONDS) if visit.kind != THROUGH_DNS] == []
     assert visits.failed(after=FAILOVER_SECONDS) == []
