@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import random
 import sys
 import threading
 import time
@@ -145,7 +146,10 @@ def main(arguments: list[str]) -> int:
         return 2
     LIMIT.seconds = PROBE_SECONDS
     collectors = enabled(json.loads(Path(arguments[0]).read_text()))
+    # A boot or a converge starts the services of all applications together. Their rounds must not coincide.
+    seconds = random.uniform(0, ROUND_SECONDS)  # noqa: S311 - not a secret
     while True:
         started = time.monotonic()
         publish(Path(arguments[1]), collect(collectors, started))
-        time.sleep(max(0.0, started + ROUND_SECONDS - time.monotonic()))  # until the next round
+        time.sleep(max(0.0, started + seconds - time.monotonic()))  # until the next round
+        seconds = ROUND_SECONDS
