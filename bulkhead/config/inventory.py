@@ -168,14 +168,10 @@ class Inventory:
                 f"The application {name!r} {state} ({self.sources}).",
                 hint=f"Applications: {', '.join(self.application_names)}.",
             )
-        store = {"release_store": str(store_of(whole) / Footprint(name).store_key(""))}
+        overlay = applications.overlay(name, whole.variables)
+        overlay["release_store"] = str(store_of(whole) / Footprint(name).store_key(""))
         everyone = {
-            host.name: replace(
-                host,
-                variables=resolved(
-                    {**host.variables, **applications.overlay(name, whole.variables), **store}
-                ),
-            )
+            host.name: replace(host, variables=resolved({**host.variables, **overlay}))
             for host in whole.everyone.values()
         }
         first = next(iter(everyone.values()))

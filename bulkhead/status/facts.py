@@ -12,7 +12,8 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import Any
+from math import ceil
+from typing import Any, Self
 
 from bulkhead.cluster import (
     cloud_targets,
@@ -71,75 +72,97 @@ _APPLICATION_FIELDS = (
 
 def gather(inventory: Inventory, connections: Connections) -> Facts:
     """The facts of the selected application, or else of all."""
-    facts = _gather(inventory, connections, [*inventory.everyone])
-    reached = [name for name, node in facts.nodes.items() if not node.unreachable]
-
-    def additional(own: Inventory) -> tuple[str, Facts]:
-        return own.application_name, _merged(facts, _gather(own, connections, reached, OF_APPLICATION))
-
     started = time.monotonic()
-    with ThreadPoolExecutor(APPLICATIONS_AT_ONCE) as pool:
-        by_name = dict(pool.map(additional, inventory.per_application[1:]))
-    return replace(facts, additional=by_name, seconds=facts.seconds + time.monotonic() - started)
-
-
-def _merged(shared: Facts, own: Facts) -> Facts:
-    nodes = dict(shared.nodes)
-    for name, part in own.nodes.items():
-        node = nodes[name]
-        nodes[name] = (
-            part
-            if part.unreachable
-            else replace(
-                node,
-                services={**node.services, **part.services},
-                unknown={**node.unknown, **part.unknown},
-                late={**node.late, **part.late},
-                **{field: getattr(part, field) for field in _APPLICATION_FIELDS},
-            )
-        )
-    return replace(shared, nodes=nodes, answers=own.answers)
-
-
-def _gather(
-    inventory: Inventory, connections: Connections, hosts: Sequence[str], only: Collection[str] = ()
-) -> Facts:
-    started = time.monotonic()
-    responses: dict[str, Answer] = {}
-    requests = [
-        threading.Thread(target=_request_into, args=(responses, inventory, address), daemon=True)
-        for address in inventory.public
-    ]
-    for thread in requests:
-        thread.start()
-    _join(requests, until=started + AHEAD_SECONDS)
+    additional = inventory.per_application[1:]
+    requests = _PublicRequests(inventory).wait(AHEAD_SECONDS)
     query = cloud_targets.Query(inventory)
-    nodes = probe_hosts(
-        inventory,
-        connections,
-        [*map(inventory.host, hosts)],
-        extra_parts=("updates",),
-        only=only,
-        waits_for_load=True,
-    )
-    _join(requests, until=started + HOSTS_TIMEOUT_SECONDS)
-    timeout = Answer(None, round((time.monotonic() - started) * 1000), "timed out")
+    with ThreadPoolExecutor(APPLICATIONS_AT_ONCE) as pool:
+        other_requests = pool.map(lambda own: _PublicRequests(own).wait(HOSTS_TIMEOUT_SECONDS), additional)
+        nodes, *other_nodes = _probe_applications(inventory, additional, connections)
+    answers = requests.wait(HOSTS_TIMEOUT_SECONDS).answers()
     targets = query.result(started + HOSTS_TIMEOUT_SECONDS - time.monotonic())
-    answers = {address.name: responses.get(address.name, timeout) for address in inventory.public}
     failing = [name for name, answer in answers.items() if not answer.good]
     in_dns = dns.still_published(inventory, nodes, failing)
-    return Facts(
-        seconds=time.monotonic() - started,
-        nodes=nodes,
-        answers=answers,
-        in_dns=in_dns,
-        targets=targets,
+    seconds = time.monotonic() - started
+    facts = Facts(seconds=seconds, nodes=nodes, answers=answers, in_dns=in_dns, targets=targets)
+    by_name = {
+        own.application_name: replace(facts, nodes=own_nodes, answers=own_requests.answers())
+        for own, own_nodes, own_requests in zip(additional, other_nodes, other_requests, strict=True)
+    }
+    return replace(facts, additional=by_name)
+
+
+class _PublicRequests:
+    """Requests an application through each of its public addresses, in the background."""
+
+    def __init__(self, inventory: Inventory) -> None:
+        self._started = time.monotonic()
+        self._names = [address.name for address in inventory.public]
+        self._responses: dict[str, Answer] = {}
+        self._threads = [
+            threading.Thread(target=_request_into, args=(self._responses, inventory, address), daemon=True)
+            for address in inventory.public
+        ]
+        for thread in self._threads:
+            thread.start()
+
+    def wait(self, seconds: float) -> Self:
+        """Until all have finished, or until that long after their start."""
+        for thread in self._threads:
+            thread.join(max(0.0, self._started + seconds - time.monotonic()))
+        return self
+
+    def answers(self) -> dict[str, Answer]:
+        timeout = Answer(None, round((time.monotonic() - self._started) * 1000), "timed out")
+        return {name: self._responses.get(name, timeout) for name in self._names}
+
+
+def _probe_applications(
+    first: Inventory, additional: Sequence[Inventory], connections: Connections
+) -> list[dict[str, HostFacts]]:
+    """For each application, the facts of all hosts. Needs new connections: it waits longer for a connected
+    host, and an old connection does not show that its host is alive."""
+    options = {
+        "loaded_limit_seconds": LOADED_PROBE_SECONDS,
+        "overloaded_limit_seconds": _OVERLOADED_PROBE_SECONDS,
+        "applications_at_once": APPLICATIONS_AT_ONCE,
+    }
+    seconds = _CONNECTED_SECONDS + ceil(len(additional) / APPLICATIONS_AT_ONCE) * _OVERLOADED_PROBE_SECONDS
+
+    def probe(host: Host) -> list[HostFacts]:
+        requests = [_prepared(first, host, extra_parts=("updates",))]
+        requests += [_prepared(own, own.host(host.name), only=OF_APPLICATION) for own in additional]
+        return _probe(connections, requests, options, seconds)
+
+    hosts = list(first.everyone.values())
+    outcomes = connections.map_hosts(
+        hosts,
+        probe,
+        timeout_seconds=HOSTS_TIMEOUT_SECONDS,
+        patience_seconds=PATIENCE_SECONDS,
+        connected_seconds=seconds,
     )
+    nodes = _nodes_of(hosts, outcomes)
+    reports = {
+        name: outcome
+        for name, outcome in outcomes.items()
+        if not isinstance(outcome, Error) and not nodes[name].unreachable
+    }
+    merged = (
+        nodes | {name: _merged(nodes[name], own[index]) for name, own in reports.items()}
+        for index in range(1, 1 + len(additional))
+    )
+    return [nodes, *merged]
 
 
-def _join(threads: list[threading.Thread], *, until: float) -> None:
-    for thread in threads:
-        thread.join(max(0.0, until - time.monotonic()))
+def _merged(shared: HostFacts, own: HostFacts) -> HostFacts:
+    return replace(
+        shared,
+        services={**shared.services, **own.services},
+        unknown={**shared.unknown, **own.unknown},
+        late={**shared.late, **own.late},
+        **{field: getattr(own, field) for field in _APPLICATION_FIELDS},
+    )
 
 
 def probe_hosts(
@@ -150,20 +173,28 @@ def probe_hosts(
     patient: bool = False,
     extra_parts: Sequence[str] = (),
     only: Collection[str] = (),
-    waits_for_load: bool = False,
 ) -> dict[str, HostFacts]:
     """Facts of these hosts, by name. Operations set `patient` for longer timeouts: they act on the result,
-    and must not mistake a busy host for a dead one. `waits_for_load` needs new connections: an old one does
-    not show that its host is alive."""
-    longer = {"connected_seconds": _CONNECTED_SECONDS} if waits_for_load else {}
+    and must not mistake a busy host for a dead one."""
+    options = (
+        {"limit_seconds": PATIENT_PROBE_SECONDS}
+        if patient
+        else {"loaded_limit_seconds": LOADED_PROBE_SECONDS}
+    )
     outcomes = connections.map_hosts(
         hosts,
-        lambda host: _probe(inventory, connections, host, patient, extra_parts, only, waits_for_load),
+        lambda host: _probe(
+            connections, [_prepared(inventory, host, extra_parts, only)], options, PATIENCE_SECONDS
+        ),
         timeout_seconds=PATIENCE_SECONDS if patient else HOSTS_TIMEOUT_SECONDS,
         patience_seconds=PATIENCE_SECONDS,
-        **longer,
     )
-    nodes = {name: _as_node(name, node) for name, node in outcomes.items()}
+    return _nodes_of(hosts, outcomes)
+
+
+def _nodes_of(hosts: Sequence[Host], outcomes: Mapping[str, list[HostFacts] | Error]) -> dict[str, HostFacts]:
+    """The facts of each host's first request. A fenced host counts as unreachable."""
+    nodes = {name: _as_node(name, outcome) for name, outcome in outcomes.items()}
     record = fence.newest(node.fence for node in nodes.values() if node.fence)
     for host in hosts:
         if fenced := record.of(host.node_address):
@@ -179,13 +210,13 @@ def tier_parts(*groups: str) -> list[str]:
     return [*EVERYWHERE, *(part for group in groups for part in TIERS[group].facts)]
 
 
-def _as_node(name: str, outcome: HostFacts | Error) -> HostFacts:
+def _as_node(name: str, outcome: list[HostFacts] | Error) -> HostFacts:
     if isinstance(outcome, SettingsError):
         raise outcome
     if isinstance(outcome, Error):
         late = {"host": outcome.seconds} if isinstance(outcome, LateError) else {}
         return HostFacts(host=name, unreachable=" ".join(str(outcome.reason).split()), late=late)
-    return outcome
+    return outcome[0]
 
 
 def _request_for(inventory: Inventory, host: Host) -> Request:
@@ -212,45 +243,46 @@ def parts_of(inventory: Inventory, host: Host) -> tuple[list[str], list[str]]:
     return _part_names(request), request.services
 
 
-def _probe(
-    inventory: Inventory,
-    connections: Connections,
-    host: Host,
-    patient: bool,
-    extra_parts: Sequence[str],
-    only: Collection[str] = (),
-    waits_for_load: bool = False,
-) -> HostFacts:
+def _prepared(
+    inventory: Inventory, host: Host, extra_parts: Sequence[str] = (), only: Collection[str] = ()
+) -> Request:
+    """The request with all settings of the probe."""
     request = _request_for(inventory, host)
     if any(record.runs_application for record in tiers_of(inventory, host.name)):
         request.parts += [tier.login for tier in CATALOG if tier.login and inventory.hosts(tier.group)]
     parts = [*_part_names(request), *extra_parts]
-    settings = {
-        **request.settings,
+    if mounted := disks.mounted_volumes(inventory, host):
+        request.settings["volumes"] = mounted
+        parts.append("volumes")
+    if only:
+        parts = [part for part in parts if part in only]
+        request.parts = [part for part in request.parts if part.__name__ in only]
+    request.settings |= {
         "parts": parts,
         "services": request.services,
         "node_address": host.node_address,
         "suffix": inventory.suffix,
+        "disks": disks.places(inventory, host),
     }
-    if patient:
-        settings["limit_seconds"] = PATIENT_PROBE_SECONDS
-    else:
-        settings["loaded_limit_seconds"] = LOADED_PROBE_SECONDS
-    if waits_for_load:
-        settings["overloaded_limit_seconds"] = _OVERLOADED_PROBE_SECONDS
-    seconds = _CONNECTED_SECONDS if waits_for_load else PATIENCE_SECONDS
-    settings["disks"] = disks.places(inventory, host)
-    if mounted := disks.mounted_volumes(inventory, host):
-        settings["volumes"] = mounted
-        parts.append("volumes")
-    if only:
-        settings["parts"] = [part for part in parts if part in only]
-        request.parts = [part for part in request.parts if part.__name__ in only]
+    return request
+
+
+def _probe(
+    connections: Connections, requests: Sequence[Request], options: Mapping[str, float], seconds: float
+) -> list[HostFacts]:
+    """Runs the requests of one host in one command. The first has the secrets of all."""
+    first, *others = requests
+    host = first.host
+    settings = {**first.settings, **options, "additional": [request.settings for request in others]}
     command = f"python3 -IS - {shlex.quote(json.dumps(settings))}"
-    program = probes.with_secrets("node", request.secrets, functions=request.parts)
+    functions = dict.fromkeys(part for request in requests for part in request.parts)
+    program = probes.with_secrets("node", first.secrets, functions=functions)
     try:
-        result = connections.run(host, command, input=program, timeout_seconds=seconds)
-        return parse_node(host.name, json.loads(result.stdout), inventory.suffix)
+        report = json.loads(connections.run(host, command, input=program, timeout_seconds=seconds).stdout)
+        return [
+            parse_node(host.name, raw, request.inventory.suffix)
+            for request, raw in zip(requests, [report, *report.get("additional", ())], strict=True)
+        ]
     except TimedOutError:
         raise LateError(host.name, seconds) from None
     except CommandError as error:

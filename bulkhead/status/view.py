@@ -37,8 +37,9 @@ def view(inventory: Inventory, facts: Facts) -> View:
         return first
     views = {inventory.application_name: first}
     shared = {pool.backend for pool in first.pools}
+    scopes = {own.application_name: own for own in inventory.per_application}
     for name, own_facts in facts.additional.items():
-        own = _view(inventory.for_application(name), own_facts)
+        own = _view(scopes[name], own_facts)
         views[name] = replace(own, pools=tuple(pool for pool in own.pools if pool.backend not in shared))
     findings = _named({name: own.findings for name, own in views.items()})
     notices = _named({name: own.notices for name, own in views.items()})

@@ -6,6 +6,9 @@ The argument is JSON: {"parts": [names], "node_address": "...", "services": [uni
 The sender adds the call of main(), with secrets. The output is JSON: {"parts": {name: result}, "errors":
 {name: reason}, "late": {name: seconds}}, where "late" lists the errors that are only timeouts. Parts run
 concurrently and share a deadline, so a hung part does not hide the others.
+
+"additional" in the argument lists the settings of other applications. Each has a deadline of its own, and its
+result in the output's "additional".
 """
 
 import contextlib
@@ -182,6 +185,18 @@ def main(secrets: dict[str, Any]) -> None:
         scaled = round(LIMIT.seconds * os.getloadavg()[0] / (os.cpu_count() or 1))
         longest = settings.get("overloaded_limit_seconds", 0)
         LIMIT.seconds = max(settings["loaded_limit_seconds"], min(scaled, longest))
+    report = _read_parts(settings)
+    if additional := [{**own, "secrets": secrets} for own in settings.get("additional", ())]:
+        from concurrent.futures import ThreadPoolExecutor  # slow import
+
+        with ThreadPoolExecutor(settings["applications_at_once"]) as pool:
+            report["additional"] = list(pool.map(_read_parts, additional))
+    print(json.dumps(report), flush=True)
+    # Exit without waiting for hung parts.
+    os._exit(0)
+
+
+def _read_parts(settings: Settings) -> dict[str, Any]:
     late = f"no response within {LIMIT.seconds:g} s"
     results: queue.SimpleQueue[tuple[str, Any, str | None]] = queue.SimpleQueue()
 
@@ -212,6 +227,4 @@ def main(secrets: dict[str, Any]) -> None:
         else:
             errors[name] = problem
     timed_out = {name: LIMIT.seconds for name, reason in errors.items() if reason == late}
-    print(json.dumps({"parts": parts, "errors": errors, "late": timed_out}), flush=True)
-    # Exit without waiting for hung parts.
-    os._exit(0)
+    return {"parts": parts, "errors": errors, "late": timed_out}

@@ -1,6 +1,8 @@
 """Several applications: the overlay, `--app`, status, the ledger, and what hosts reserve."""
 
+import json
 import re
+import shlex
 from dataclasses import replace
 from unittest.mock import Mock
 
@@ -14,10 +16,11 @@ from bulkhead.cli import namespace
 from bulkhead.cli.arguments import normalized
 from bulkhead.cli.selection import select
 from bulkhead.cluster import history
+from bulkhead.cluster.connections import map_hosts
 from bulkhead.config import applications, secrets
 from bulkhead.config.inventory import store_of
 from bulkhead.config.places import FILES
-from bulkhead.errors import SettingsError
+from bulkhead.errors import SettingsError, UnreachableError
 from bulkhead.node.application import applications as on_host
 from bulkhead.node.errors import Refusal
 from bulkhead.operations.commands.logs.query import Options, query_of
@@ -189,17 +192,29 @@ def test_status_reports_hosts_once_and_pools_by_application():
     assert "applications" not in view(inventory(), shared).data()
 
 
-def test_status_waits_only_once_for_a_dead_host(monkeypatch):
-    nodes, probed = facts(db3=gone("db3")).nodes, []
+def test_status_asks_each_host_once_for_all_applications(monkeypatch):
+    probed = []
 
-    def probe_hosts(own, _connections, hosts, **_):
-        probed.append((own.application_name, "db3" in [host.name for host in hosts]))
-        return {host.name: nodes[host.name] for host in hosts}
+    def report(settings):
+        units = {"failed": [], "services": dict.fromkeys(settings["services"], "active")}
+        return {"parts": {"units": units, "maintenance_mode": settings["suffix"] == "-blog"}, "errors": {}}
 
-    monkeypatch.setattr("bulkhead.status.facts.probe_hosts", probe_hosts)
+    def run(host, command, **_):
+        probed.append(host.name)
+        if host.name == "db3":
+            raise UnreachableError(host.name, "timed out")
+        settings = json.loads(shlex.split(command)[-1])
+        output = {**report(settings), "additional": [report(own) for own in settings["additional"]]}
+        return Mock(stdout=json.dumps(output))
+
     monkeypatch.setattr("bulkhead.status.facts.outside", Mock())
-    assert gather(cluster(), Mock()).additional["blog"].nodes["db3"].unreachable
-    assert probed == [("shop", True), ("blog", False)]
+    shop = gather(whole := cluster(), Mock(run=run, map_hosts=map_hosts))
+    blog = shop.additional["blog"]
+    assert sorted(probed) == sorted(whole.everyone)
+    assert [name for name, node in blog.nodes.items() if node.unreachable] == ["db3"]
+    assert [bool(own.nodes["lb1"].maintenance_mode) for own in (shop, blog)] == [False, True]
+    assert blog.nodes["app1"].services.keys() > shop.nodes["app1"].services.keys()
+    assert blog.answers.keys() == {address.name for address in whole.public}
 
 
 def test_host_leaves_the_pools_and_caches_of_all_applications():

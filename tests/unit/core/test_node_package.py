@@ -123,6 +123,20 @@ def test_a_probe_of_several_programs_starts_on_a_bare_host() -> None:
     assert json.loads(result.stdout) == {"parts": {}, "errors": {}, "late": {}}, result.stderr
 
 
+def test_hung_part_hides_nothing_of_the_other_applications() -> None:
+    part = "def own(settings): time.sleep(settings['seconds']); return settings['secrets']['key']\n"
+    program = probes.with_secrets("node", {"key": "value"}).replace("\nmain({", f"\n{part}main({{")
+    hung, quick = ({"parts": ["own"], "seconds": seconds} for seconds in (600, 0))
+    settings = {**hung, "limit_seconds": 1, "applications_at_once": 1, "additional": [hung, quick]}
+    command = [sys.executable, "-IS", "-", json.dumps(settings)]
+    report = json.loads(subprocess.check_output(command, input=program, text=True, cwd="/", timeout=60))
+    assert [(own["parts"], own["late"]) for own in (report, *report["additional"])] == [
+        ({}, {"own": 1}),
+        ({}, {"own": 1}),
+        ({"own": "value"}, {}),
+    ]
+
+
 def test_roles_name_programs_and_handlers_that_exist() -> None:
     """Ansible looks up a handler only when the file changes, so a wrong name goes unnoticed until then."""
     named = 0
