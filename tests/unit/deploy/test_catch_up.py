@@ -1,9 +1,12 @@
 """A host that missed a deploy: the deploy's mark, the host's decision, and the copy from a peer."""
 
 import json
+import socket
 import subprocess
+import threading
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import cluster_fakes
 import pytest
@@ -144,6 +147,48 @@ def test_server_follows_a_renewal(group, tmp_path):
     assert group.poll(["two"])
     create_pki(tmp_path / "pki")
     assert replace(group, pki=f"{group.pki}/").poll(["two"])  # another path, so that the client loads it too
+
+
+def test_polls_share_a_connection_until_it_breaks_or_the_certificates_change(group, tmp_path):
+    def connection():
+        assert group.poll(["two"]) == {"two": "hello"}
+        return group._kept["two"]
+
+    first = connection()
+    assert connection() is first
+    first.shutdown(socket.SHUT_RDWR)
+    second = connection()
+    assert second is not first
+    create_pki(tmp_path / "pki")
+    assert connection() is not second
+
+
+def test_server_closes_a_connection_that_the_old_certificates_authenticated(group, tmp_path):
+    with group._connect("two") as connection:
+        assert group._poll_on("two", connection) == "hello"
+        create_pki(tmp_path / "pki")
+        group._poll_on("two", connection)
+        assert connection.recv(1) == b""
+
+
+def test_frozen_peer_is_not_asked_twice(tmp_path):
+    requests, thawed = [], threading.Event()
+
+    def respond(request, stream):
+        if requests:
+            thawed.wait(60)
+        write_json(stream, "hello")
+        requests.append(request)
+
+    group = replace(GROUP, pki=create_pki(tmp_path))
+    with replace(group, host="two").serve(respond) as server:
+        group = replace(group, port=server.server_address[1])
+        assert group.poll(["two"])
+        server.verify_request = Mock(return_value=True)
+        assert group.poll(["two"]) == {}
+        thawed.set()
+        server.shutdown()
+    server.verify_request.assert_not_called()
 
 
 def test_copy_has_the_code_and_no_settings(node, group, tmp_path):
