@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import os
 import platform
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from bulkhead.node.build_release.steps import say
@@ -16,6 +18,8 @@ INTERPRETER = "/usr/bin/python3"
 DEBIAN_PYTHON = Path(INTERPRETER)
 # Python never checks this bytecode: hosts cannot rewrite it, and a release's sources do not change.
 COMPILE = ["-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash"]
+# Not `compileall -j`: builds are reproducible, and bytecode can depend on what a process compiled before.
+_PARTS = 4
 
 
 def pip(home: Path, python: Path = DEBIAN_PYTHON) -> list[str]:
@@ -37,14 +41,25 @@ def version_of(python: Path) -> str:
 def compile_all(place: Path, environment: Mapping[str, str], python: Path = DEBIAN_PYTHON) -> None:
     """Compiles bytecode and ignores errors: templates and files for other Pythons do not compile."""
     say(f"bytecode: {place}")
-    subprocess.run(
-        [str(python), *COMPILE, str(place)],
-        env=environment,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-        check=False,
+    files = sorted(
+        f"{directory}/{name}"
+        for directory, _, names in os.walk(place)
+        for name in names
+        if name.endswith(".py")
     )
+
+    def compile_part(part: int) -> None:
+        subprocess.run(
+            [str(python), *COMPILE, "-i", "-"],
+            input=b"\n".join(map(os.fsencode, files[part::_PARTS])),
+            env=environment,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            check=False,
+        )
+
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        list(pool.map(compile_part, range(min(_PARTS, len(files)))))
 
 
 @contextlib.contextmanager
