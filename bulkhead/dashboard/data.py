@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import math
 import re
@@ -12,7 +13,7 @@ from typing import Any
 from bulkhead.cluster.monitors import Monitor, Request, Response
 from bulkhead.config.tiers import PROMETHEUS
 from bulkhead.dashboard.panels import SCRAPE_SECONDS, Page, Panel
-from bulkhead.errors import FailedError
+from bulkhead.errors import Error, FailedError
 from bulkhead.terminal.streams import typed_again
 
 POINTS = 240  # in a line
@@ -73,7 +74,16 @@ def alerts(monitor: Monitor) -> dict[str, Any]:
     rows.sort(
         key=lambda row: (bool(row["muted"]), row["severity"] != "critical", row["since"], row["summary"])
     )
-    return {"alerts": rows, "operations": sorted(set(operations)), "heartbeat": heartbeat}
+    return {"alerts": rows, "operations": _still_running(monitor, set(operations)), "heartbeat": heartbeat}
+
+
+def _still_running(monitor: Monitor, operations: set[str]) -> list[str]:
+    """OperationRunning outlasts its operation by two minutes."""
+    if operations:
+        with contextlib.suppress(Error):  # the alerts must not depend on Prometheus
+            samples = monitor.prometheus("query", query="bulkhead_operation_running")["result"]
+            return sorted(operations & {sample["metric"].get("operation") for sample in samples})
+    return []
 
 
 def expand(expr: str, view: View, step: int) -> str:

@@ -228,8 +228,10 @@ def test_alerts_are_ordered_by_urgency_and_muted_ones_are_marked() -> None:
         alert("OperationRunning", "none"),
         alert("Critical", runbook="https://example.org/"),
     ]
-    shown = data.alerts(monitor(alerts=alerts))
+    running = {"operation_running": [{"metric": {"operation": "deploy"}}]}
+    shown = data.alerts(monitor(alerts=alerts, results=running))
     assert shown["operations"] == ["deploy"]
+    assert data.alerts(monitor(alerts=alerts))["operations"] == []  # it has just finished
     assert [(row["summary"], row["muted"], row["runbook"]) for row in shown["alerts"]] == [
         ("Critical", "", "https://example.org/"),
         ("Warning", "", ""),
