@@ -10,7 +10,8 @@ For `bulkhead status`, it writes facts to STATE that Patroni does not report: wh
 a clone's progress, whether an import is unfinished, and which members have every acknowledged row when there
 is no primary.
 
-It also keeps retained WAL from filling the disk (wal_guard.py), and reports the queue in WAL_STATE.
+It also keeps retained WAL from filling the disk (wal_guard.py), and reports the queue in WAL_STATE. And it
+ends a shutdown that waits for a dead repository (_shutdown_guard.py).
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ import ssl
 import subprocess
 import time
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -32,6 +34,7 @@ import psycopg2
 import yaml
 
 from bulkhead.node.database_restore.patroni_state import RESTORED_TIMELINE
+from bulkhead.node.databases._shutdown_guard import ShutdownGuard
 from bulkhead.node.databases.wal_guard import MEGABYTE, WalGuard
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode
 from bulkhead.node.files import replace
@@ -126,13 +129,17 @@ class Patroni:
     def name(self) -> str:
         return str(self.settings["name"])
 
-    def ask(self, path: str, body: Any = None) -> Any:
+    @cached_property
+    def _context(self) -> ssl.SSLContext:
         control = self.settings["ctl"]
         context = ssl.create_default_context(cafile=control["cacert"])
         context.load_cert_chain(control["certfile"], control["keyfile"])
-        login = "{username}:{password}".format_map(control["authentication"])
+        return context
+
+    def ask(self, path: str, body: Any = None) -> Any:
+        login = "{username}:{password}".format_map(self.settings["ctl"]["authentication"])
         headers = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"}
-        return exchange(self.settings["restapi"]["connect_address"], context, path, body, headers)
+        return exchange(self.settings["restapi"]["connect_address"], self._context, path, body, headers)
 
     def synchronous(self) -> Any:
         """Patroni's record of the last primary and of the standbys that vote with it, from etcd."""
@@ -151,12 +158,18 @@ class Patroni:
         key = f"{self.settings['namespace']}{self.settings['scope']}/{name}"
         return json.loads(decode(gateway.call("kv/range", key=encode(key))["kvs"][0]["value"]))
 
-    def positions(self, member: dict[str, Any]) -> list[Position]:
-        """How far this member's data and WAL go, whether PostgreSQL responds or not."""
+    def _control(self) -> dict[str, str]:
         paths = self.settings["postgresql"]
         command = [f"{paths['bin_dir']}/pg_controldata", "-D", paths["data_dir"]]
         output = capture(command, env={"LC_ALL": "C"}, check=True)
-        control = dict(re.findall(r"^(.+?): +(.+)$", output.stdout, re.MULTILINE))
+        return dict(re.findall(r"^(.+?): +(.+)$", output.stdout, re.MULTILINE))
+
+    def has_shutdown_checkpoint(self) -> bool:
+        return self._control()["Database cluster state"] == "shut down"
+
+    def positions(self, member: dict[str, Any]) -> list[Position]:
+        """How far this member's data and WAL go, whether PostgreSQL responds or not."""
+        control = self._control()
         received = member.get("xlog", {}).get("received_location") or 0
         recovered = place(control["Minimum recovery ending location"])
         return [
@@ -296,11 +309,14 @@ def main(_arguments: list[str]) -> NoReturn:
     parser.add_argument("--keep-megabytes", type=int, default=1024, help="PostgreSQL's wal_keep_size")
     options = parser.parse_args(_arguments)
     watch, guard = Watch(), WalGuard(options.reserve_megabytes * MEGABYTE, options.keep_megabytes * MEGABYTE)
+    shutdown = ShutdownGuard()
     while True:
         try:
-            settings = yaml.safe_load(SETTINGS.read_text())
-            guard_wal(guard, Path(settings["postgresql"]["data_dir"], "pg_wal"))
-            facts = watch.inspect(Patroni(settings))
+            patroni = Patroni(yaml.load(SETTINGS.read_text(), yaml.CSafeLoader))
+            data = Path(patroni.settings["postgresql"]["data_dir"])
+            shutdown.check(data, patroni.has_shutdown_checkpoint)
+            guard_wal(guard, data / "pg_wal")
+            facts = watch.inspect(patroni)
         except EXPECTED as error:
             facts = {"unknown": f"{type(error).__name__}: {error}"}
         replace(STATE, json.dumps(facts))

@@ -120,6 +120,12 @@ def log_times(host: str, pattern: str, since: float) -> list[float]:
     return [float(line.split()[0]) - since for line in shell(container(host), journal).splitlines()]
 
 
+def _active_services(host: str, release: str) -> list[str]:
+    """Not from the journal, which loses messages when its watchdog restarts it after a long freeze."""
+    units = f"systemctl list-units --state=active --no-legend 'journal-*@{release}.service'"
+    return shell(container(host), units).splitlines()
+
+
 def _save_timeline(fault: str, role: str, before: Visits, after: Visits, events: dict[str, float]) -> None:
     """For bench/dead-host-chart. Times count from the fault."""
     earlier = [replace(visit, sent=visit.sent + before.started - after.started) for visit in before]
@@ -133,6 +139,25 @@ def test_rules_for_uploads_and_dns_select_series_that_exist() -> None:
     assert_series_exist("dead_host")
 
 
+def test_primary_stops_and_returns_while_a_repository_is_down() -> None:
+    """Patroni also stops the primary if an election in etcd takes too long."""
+    primary = healthy_status()["database"]["leader"]
+    repository = min({"host1", "host2"} - {primary})
+    with down(repository, fault="frozen"):
+        wait_until(lambda: zone_lacks(repository), RECOVERY_SECONDS, "it has left DNS", poll_seconds=1)
+        wait_for_writes(primary)
+        started = time.time()
+        on(
+            primary,
+            f"timeout 5 patronictl -c /etc/patroni/config.yml restart --force dead_host {primary}; true",
+        )
+        wait_for_writes(primary)
+        seconds = time.time() - started
+    print(f"\nwrites {seconds:.0f} s after the primary's restart, without {repository}")
+    assert log_times(primary, "the archiver is stuck", started)
+    assert seconds < FAILOVER_SECONDS
+
+
 @pytest.mark.parametrize(
     ("host", "fault"), [("host3", "killed"), ("host1", "frozen"), ("host2", "partitioned")]
 )
@@ -141,6 +166,7 @@ def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str)
     role = "primary" if healthy_status()["database"]["leader"] == host else "standby"
     clients, site = clients_at(sorted(set(HOSTS) - {host})), DnsSite(inventory.load())
     clients[THROUGH_DNS] = lambda: site.attempt("GET", "/", "")[1]
+    assert len(_active_services(host, old)) == 2
     with load.counted(f"{host} ({role}) is {fault}, misses a deploy and returns"):
         with visitors("all hosts are up", clients) as before:
             pass
@@ -157,6 +183,9 @@ def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str)
                 assert f"Left out {host}" in deploy_with_migration("--skip", host)
             assert zone_lacks(host)
             returned_at = time.time()
+        if fault != "killed":
+            wait_until(lambda: not _active_services(host, old), RECOVERY_SECONDS, "it has left service")
+        leave_seconds = time.time() - returned_at
         live = release_of(survivor)
         wait_until(lambda: release_of(host) == live, RECOVERY_SECONDS, "it has caught up", poll_seconds=2)
         print(f"  caught up {time.time() - returned_at:.0f} s after its return")
@@ -166,10 +195,8 @@ def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str)
     if fault == "killed":
         assert log_times(host, f"^Starting journal-.*@{old}.service", returned_at) == []
     else:
-        stops = log_times(host, f"^Stopping journal-.*@{old}.service", returned_at)
-        print(f"  left service {max(stops):.0f} s after its return")
-        assert len(stops) == 2
-        assert max(stops) < LEAVE_SECONDS
+        print(f"  left service {leave_seconds:.0f} s after its return")
+        assert leave_seconds < LEAVE_SECONDS
     assert webhook.requests("/pagerduty")[0]["message"]["routing_key"] == "integration-key"
     assert not counts.failed
     assert before.failed() == []
