@@ -129,7 +129,7 @@ def injected(faults: Sequence[Fault]) -> Iterator[list[Result]]:
     wait_until_clear(
         lambda labels: (
             any(fault.raises(labels) for fault in faults)
-            or (is_suppressed and labels["alertname"] == "OperationRunning")
+            or (is_suppressed and labels["alertname"] in ("OperationRunning", "HostRecentlyDown"))
         )
     )
     webhook, starts = Webhook(), []
