@@ -22,7 +22,7 @@ class Panel:
     value_format: str = "{:,.0f}"
 
 
-def _text(x: float, y: float, content: str, attributes: str = "") -> str:
+def text(x: float, y: float, content: str, attributes: str = "") -> str:
     return f'<text x="{x:.0f}" y="{y:.0f}"{attributes}>{escape(content)}</text>'
 
 
@@ -42,24 +42,28 @@ def bar_chart(panels: Sequence[Panel]) -> str:
         width = 3 * ROW + 7 * len(name)
         if x + width > WIDTH:
             x, y = GAP, y + ROW + GAP
-        shapes += [_bar(x, y, ROW - 3, color), _text(x + ROW + 2, y + 11, name)]
+        shapes += [_bar(x, y, ROW - 3, color), text(x + ROW + 2, y + 11, name)]
         x += width
     y += ROW + GAP
     for panel in panels:
-        shapes.append(_text(GAP, y + ROW, panel.title, ' font-size="15" font-weight="bold"'))
+        shapes.append(text(GAP, y + ROW, panel.title, ' font-size="15" font-weight="bold"'))
         y += 2 * ROW
         largest = max((value for bars in panel.groups.values() for value in bars.values()), default=0)
         for label, bars in panel.groups.items():
-            shapes.append(_text(BAR_LEFT - GAP, y + ROW * len(bars) / 2 + 3, label, ' text-anchor="end"'))
+            shapes.append(text(BAR_LEFT - GAP, y + ROW * len(bars) / 2 + 3, label, ' text-anchor="end"'))
             for name, value in bars.items():
                 length = max(2, BAR_WIDTH * value / (largest or 1))  # a zero still shows its color
                 shapes.append(_bar(BAR_LEFT, y, length, colors[name]))
-                shapes.append(_text(BAR_LEFT + length + 6, y + 11, panel.value_format.format(value)))
+                shapes.append(text(BAR_LEFT + length + 6, y + 11, panel.value_format.format(value)))
                 y += ROW
             y += GAP
+    return document("; ".join(panel.title for panel in panels), shapes, y)
+
+
+def document(title: str, shapes: Sequence[str], height: int) -> str:
     header = (
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{y}" viewBox="0 0 {WIDTH} {y}" '
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" '
+        f'viewBox="0 0 {WIDTH} {height}" '
         f'role="img" font-family="sans-serif" font-size="13" fill="{TEXT_COLOR}">'
     )
-    title = f"<title>{escape('; '.join(panel.title for panel in panels))}</title>"
-    return "\n".join([header, title, *shapes, "</svg>", ""])
+    return "\n".join([header, f"<title>{escape(title)}</title>", *shapes, "</svg>", ""])
