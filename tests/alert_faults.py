@@ -80,8 +80,8 @@ def query(expression: str) -> list[dict[str, str]]:
 
 def selectors() -> list[str]:
     """The selectors of series in all alert rules."""
-    rules = " or ".join(alert.expression for alert in alerts().values())
-    rules = re.sub(r"\b(by|on|group_left|group_right) \(.*?\)|, \"[^\"]*\"", "", rules)
+    rules = " or ".join(re.sub(r"(?m)^ *#.*", "", alert.expression) for alert in alerts().values())
+    rules = re.sub(r"\b(by|on|group_left|group_right) \(.*?\)|,\s+\"[^\"]*\"", "", rules)
     tokens = re.findall(r"\b[A-Za-z][\w:]*\b(?:\{.*?\}|(?! *\())", rules)
     return sorted(set(tokens) - {"and", "or", "unless", "offset", "group_left", "group_right"})
 

@@ -11,6 +11,7 @@ from bulkhead.cli import namespace
 from bulkhead.node.metrics.gauges import GAUGES, PREFIX
 from bulkhead.status.codes import CRITICAL, WARNING, Code
 from scripts.alert_reference import PAGE, ROOT, RULES, alerts, page
+from tests.alert_faults import selectors
 
 # The warnings that need no alert. Every other warning, and every critical finding, must have one.
 NO_ALERT = {
@@ -121,6 +122,11 @@ def test_rules_use_only_metrics_that_bulkhead_writes() -> None:
     written = {*re.findall(r'"(bulkhead_\w+)"', sources), *(PREFIX + name for name in GAUGES)}
     used = {name for alert in alerts().values() for name in re.findall(r"\bbulkhead_\w+", alert.expression)}
     assert used - written == set()
+
+
+def test_scenarios_take_only_metrics_for_selectors() -> None:
+    names = {selector.partition("{")[0] for selector in selectors()}
+    assert {name for name in names if name.isalpha()} == {"ALERTS", "up"}
 
 
 def test_documented_gauges_are_those_that_collectors_write() -> None:
