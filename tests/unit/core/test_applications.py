@@ -21,6 +21,7 @@ from bulkhead.config import applications, secrets
 from bulkhead.config.inventory import store_of
 from bulkhead.config.places import FILES
 from bulkhead.errors import SettingsError, UnreachableError
+from bulkhead.node import instance
 from bulkhead.node.application import applications as on_host
 from bulkhead.node.errors import Refusal
 from bulkhead.operations.commands.logs.query import Options, query_of
@@ -114,6 +115,13 @@ def test_hints_for_one_application_are_not_plain_text():
         if not re.match(exempt, str(file.relative_to(FILES / "bulkhead"))):
             code = re.sub(r'(?s)""".*?"""|  # [^\n]*', "", file.read_text())
             assert not re.findall(rf"bulkhead ({commands})(?![.-]?\w)", code), file
+
+
+def test_hint_of_a_host_program_names_an_additional_application(monkeypatch):
+    assert instance._command_line("deploy") == "bulkhead deploy"
+    blog = cluster().for_application("blog")
+    monkeypatch.setattr(instance, "SUFFIX", blog.suffix)
+    assert instance._command_line("deploy") == blog.command_line.of("deploy")
 
 
 def test_operation_is_repeated_for_its_application():

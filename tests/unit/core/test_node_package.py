@@ -124,9 +124,9 @@ def test_a_probe_of_several_programs_starts_on_a_bare_host() -> None:
 
 
 def test_hung_part_hides_nothing_of_the_other_applications() -> None:
-    part = "def own(settings): time.sleep(settings['seconds']); return settings['secrets']['key']\n"
+    part = "def own(s): return threading.Event().wait() if s['hangs'] else s['secrets']['key']\n"
     program = probes.with_secrets("node", {"key": "value"}).replace("\nmain({", f"\n{part}main({{")
-    hung, quick = ({"parts": ["own"], "seconds": seconds} for seconds in (600, 0))
+    hung, quick = ({"parts": ["own"], "hangs": hangs} for hangs in (True, False))
     settings = {**hung, "limit_seconds": 1, "applications_at_once": 1, "additional": [hung, quick]}
     command = [sys.executable, "-IS", "-", json.dumps(settings)]
     report = json.loads(subprocess.check_output(command, input=program, text=True, cwd="/", timeout=60))

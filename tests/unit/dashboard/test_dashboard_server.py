@@ -232,6 +232,8 @@ def test_alerts_are_ordered_by_urgency_and_muted_ones_are_marked() -> None:
     shown = data.alerts(monitor(alerts=alerts, results=running))
     assert shown["operations"] == ["deploy"]
     assert data.alerts(monitor(alerts=alerts))["operations"] == []  # it has just finished
+    broken = data.alerts(monitor(alerts=alerts, results={"operation_running": Response(503, "starting")}))
+    assert broken["alerts"] == shown["alerts"]
     assert [(row["summary"], row["muted"], row["runbook"]) for row in shown["alerts"]] == [
         ("Critical", "", "https://example.org/"),
         ("Warning", "", ""),
