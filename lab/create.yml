@@ -156,6 +156,12 @@
         | difference(lab_containers.stdout | from_json | map(attribute='Names') | flatten) | length > 0
       changed_when: false
 
+    # The bridge vanishes with its last host. Requests to the lab would then take this machine's default route.
+    - name: Make the lab's addresses unreachable while no host runs
+      ansible.builtin.command:
+        cmd: ip route replace unreachable {{ lab_network }} metric 9999
+      changed_when: false # a setting of this machine until it reboots, not of the environment
+
     - name: Create the network
       ansible.builtin.command:
         argv: ["{{ playbook_dir }}/make-network", "{{ lab_name }}", "{{ lab_network }}", "{{ lab_state }}"]

@@ -35,6 +35,18 @@ def test_bridge_keeps_its_mac_address_when_a_host_dies() -> None:
         assert file.read_text() == address
 
 
+def test_lab_has_no_route_while_every_host_is_dead() -> None:
+    """The default route would take requests for the lab off this machine."""
+    hosts = podman("ps", "--quiet", "--filter", f"label=bulkhead.state={STATE}").split()
+    address = podman("inspect", "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", hosts[0])
+    podman("stop", "--time=0", *hosts)
+    try:
+        route = subprocess.run(["ip", "route", "get", address], capture_output=True, text=True, check=False)
+    finally:
+        subprocess.run(["ansible-playbook", ROOT / "lab/create.yml"], cwd=ROOT, check=True)
+    assert "No route to host" in route.stderr, route.stdout
+
+
 def test_containers_of_a_deleted_checkout_are_removed() -> None:
     """Simulates a test run that was killed with all its processes: podman still has its containers."""
     own = podman("ps", "--quiet", "--filter", f"label=bulkhead.state={STATE}")

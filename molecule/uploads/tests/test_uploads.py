@@ -77,16 +77,12 @@ def others(host):
 
 @contextmanager
 def killed(*hosts):
-    # The lab's bridge vanishes with its last host, and requests would then take the default route.
-    route = ("unreachable", "198.18.59.0/24", "metric", "9999")
-    run("ip", "route", "replace", *route)
     run("podman", "kill", *map(container, hosts))
     try:
         yield
     finally:
         run("podman", "wait", *map(container, hosts))
         run("podman", "start", *map(container, hosts))
-        run("ip", "route", "delete", *route)
 
 
 @contextmanager
