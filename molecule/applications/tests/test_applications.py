@@ -17,19 +17,16 @@ from bulkhead.projects.applications.yaml_file import YamlFile
 from tests import lab_operator
 from tests.alert_faults import assert_series_exist
 from tests.health_checked_site import HealthCheckedSite
-from tests.lab_operator import STATE, bulkhead, container, on, run, status, take_backup
+from tests.lab_operator import STATE, bulkhead, container, healthy_status, on, run, status, take_backup
 from tests.load import Load
 from tests.scenario import wait_until
 from tests.sequence.site import PATIENT_SECONDS
+from tests.webhook import Webhook
 
 HOSTS = ("host1", "host2", "host3")
 ENTRIES = STATE / "inventory/group_vars/all/applications.yml"
 PAIRS = [("shop", "blog"), ("blog", "shop")]
 FAILOVER_SECONDS = 60  # docs/databases.md
-
-
-def healthy_status():
-    return lab_operator.healthy_status("monitor_no_receiver")
 
 
 def site(name):
@@ -79,10 +76,15 @@ def edit(text, *path):
     ENTRIES.write_text(entries.text)
 
 
-@pytest.fixture(scope="module", autouse=True)
-def blog():
-    """Adds it under load, unless the hosts are from a snapshot that has it."""
+@pytest.fixture(scope="module")
+def webhook():
     healthy_status()
+    return Webhook()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def blog(webhook):
+    """Adds it under load, unless the hosts are from a snapshot that has it."""
     if ENTRIES.exists():
         return
     bulkhead("app.add", "shop", "--name", "blog", "--domain", "blog.example")
@@ -179,6 +181,12 @@ def test_drain_ends_the_steering_of_its_application():
     )
     assert "<0>" not in on("host1", f"{marks}-blog prefer host2 600 && {read}")
     assert "<0>" in on("host1", f"{marks} drain host2 && {read} && {marks} ready host2")
+
+
+def test_new_application_and_its_maintenance_notified_nobody(webhook):
+    firing = [alert.labels for alert in webhook.alerts() if alert.status == "firing"]
+    # Every host of the lab reports this machine's disk.
+    assert [labels for labels in firing if labels["alertname"] not in ("DiskSpaceLow", "DiskFillingUp")] == []
 
 
 def test_bad_release_of_one_is_rolled_back():

@@ -11,3 +11,6 @@ haproxy_threads: 1
 firewall_enabled: true
 # So that adding and removing blog changes max_connections, which restarts PostgreSQL.
 pgbouncer_connections: 100
+# lab/webhook
+monitor_receivers: {team: {kind: webhook}}
+monitor_secrets: {team: "http://127.0.0.1:9099/alerts"}
