@@ -21,6 +21,7 @@ class Prometheus:
     down: Mapping[Target, str]  # for five minutes, with the last error
     failing_rules: bool
     failing_receivers: frozenset[str]  # the last attempt of this monitor's Alertmanager failed
+    recent_failures: frozenset[str] = frozenset()  # the receivers with a failure in the last 3 min
 
 
 @dataclass(frozen=True)
@@ -42,6 +43,7 @@ def parse_prometheus(report: Mapping[str, Any]) -> Prometheus:
         down={target: printable(errors[target]) for target in down if errors.get(target)},
         failing_rules=bool(report["failing_rules"]),
         failing_receivers=frozenset(labels["receiver_name"] for labels in report["failing_receivers"]),
+        recent_failures=frozenset(labels["receiver_name"] for labels in report.get("recent_failures", ())),
     )
 
 

@@ -227,6 +227,7 @@ class Code(Enum):
     monitor_no_receiver = WARNING, MONITOR, "No receiver is configured, so alerts reach no one"
     monitor_no_heartbeat = NOTICE, MONITOR, "No heartbeat is configured, so failed monitors go unnoticed"
     monitor_notifications_failing = WARNING, MONITOR, "The last notification to a receiver failed"
+    monitor_notification_missed = NOTICE, MONITOR, "A monitor's last notification failed, but not another's"
     monitor_unresponsive = WARNING, MONITOR, "Prometheus or Alertmanager runs but does not respond"
     monitor_target_down = WARNING, MONITOR, "A monitor has not scraped a healthy host's target for 5 min"
     monitor_rules_failing = WARNING, MONITOR, "Prometheus cannot load or evaluate its rules"

@@ -33,6 +33,7 @@ def prometheus(settings: Settings) -> dict[str, Any]:
         "down": series("max_over_time(up[5m]) == 0 and up offset 5m"),
         "failing_rules": series(f"increase(prometheus_rule_evaluation_failures_total{{{own}}}[1m]) > 1"),
         "failing_receivers": series(failing_receivers_query(own)),
+        "recent_failures": series(f"increase(alertmanager_notifications_failed_total{{{own}}}[3m]) > 0"),
     }
 
 

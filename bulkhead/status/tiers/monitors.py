@@ -35,7 +35,8 @@ def monitors(judge: Judge) -> None:
     for node in judge.reached("monitors"):
         _check_responses(judge, node)
         if node.prometheus:
-            _check_prometheus(judge, node.host, node.prometheus, receivers)
+            _check_prometheus(judge, node.host, node.prometheus)
+            _check_notifications(judge, node.host, node.prometheus, receivers)
             _check_targets(judge, node.host, node.prometheus, explained)
         if node.alertmanager:
             _check_alertmanager(judge, node, node.alertmanager, receivers)
@@ -76,17 +77,30 @@ def _check_responses(judge: Judge, node: HostFacts) -> None:
             judge.silent(node, part, message, judge.journal(node.host, unit), Code.monitor_unresponsive)
 
 
-def _check_prometheus(judge: Judge, host: str, prometheus: Prometheus, receivers: set[str] | None) -> None:
+def _check_prometheus(judge: Judge, host: str, prometheus: Prometheus) -> None:
     if not prometheus.reload_succeeded:
         message = f"{host}: Prometheus could not load its new configuration"
         judge.report(Code.monitor_rules_failing, host, message, judge.journal(host, PROMETHEUS))
     elif prometheus.failing_rules:
         message = f"{host}: Prometheus cannot evaluate some rules, so their alerts cannot fire"
         judge.report(Code.monitor_rules_failing, host, message, judge.journal(host, PROMETHEUS))
-    failing = prometheus.failing_receivers
-    if names := sorted(failing if receivers is None else failing & receivers):
+
+
+def _check_notifications(judge: Judge, host: str, prometheus: Prometheus, receivers: set[str] | None) -> None:
+    failed = prometheus.failing_receivers if receivers is None else prometheus.failing_receivers & receivers
+    # A monitor does not try again once another has delivered, so an old failure says little about it.
+    delivered = {
+        name
+        for name in failed - prometheus.recent_failures
+        for other in judge.reached("monitors")
+        if other.prometheus and name not in other.prometheus.failing_receivers
+    }
+    if names := sorted(failed - delivered):
         message = f"{host}: the last notification to {listed(names)} failed"
         judge.report(Code.monitor_notifications_failing, host, message, "bulkhead alerts.test")
+    if names := sorted(delivered):
+        message = f"{host}: the last notification to {listed(names)} failed, and another monitor took over"
+        judge.report(Code.monitor_notification_missed, host, message, "bulkhead alerts.test")
 
 
 def _check_targets(judge: Judge, host: str, prometheus: Prometheus, explained: set[str]) -> None:

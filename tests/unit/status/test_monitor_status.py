@@ -24,6 +24,7 @@ TARGETS = frozenset(
     (host, job) for group, hosts in GROUPS.items() for host in hosts for job in ("node", *JOBS.get(group, ()))
 )
 PROMETHEUS = Prometheus(600, True, TARGETS, {}, False, frozenset())
+FAILED = replace(PROMETHEUS, failing_receivers=frozenset({"chat"}))
 ALERTMANAGER = Alertmanager(600, 2, frozenset({"_discard", *RECEIVERS}), True, ())
 UNITS = {"prometheus.service": "active", "prometheus-alertmanager.service": "active"}
 
@@ -70,7 +71,7 @@ def test_missing_kind_of_receiver(kept: str, expected: list[Any], expected_notic
         ({"prometheus": replace(PROMETHEUS, reload_succeeded=False)}, "monitor_rules_failing"),
         ({"prometheus": replace(PROMETHEUS, failing_rules=True)}, "monitor_rules_failing"),
         (
-            {"prometheus": replace(PROMETHEUS, failing_receivers=frozenset({"chat"}))},
+            {"prometheus": replace(FAILED, recent_failures=frozenset({"chat"}))},
             "monitor_notifications_failing",
         ),
         ({"prometheus": replace(PROMETHEUS, targets=TARGETS - {("app2", "node")})}, "monitor_outdated"),
@@ -94,6 +95,17 @@ def test_each_fault_has_one_finding(changes: dict[str, Any], code: str) -> None:
 )
 def test_recent_converge_causes_no_finding(changes: dict[str, Any]) -> None:
     assert codes(status(monitor1=monitor(**changes))) == []
+
+
+def test_old_failure_of_one_monitor_is_a_notice() -> None:
+    report = status(monitor1=monitor(prometheus=FAILED))
+    assert (codes(report), notices(report)) == ([], ["monitor_notification_missed"])
+
+
+@pytest.mark.parametrize("other", [monitor("monitor2", prometheus=FAILED), gone("monitor2")])
+def test_old_failure_is_a_problem_if_no_other_monitor_delivers(other: HostFacts) -> None:
+    report = status(monitor1=monitor(prometheus=FAILED), monitor2=other)
+    assert ("monitor_notifications_failing", "monitor1") in codes(report)
 
 
 def test_dead_host_is_the_only_finding() -> None:
