@@ -25,6 +25,7 @@ from ansible import constants
 from ansible._internal._task import TaskContext
 from ansible._internal._templating import _jinja_bits
 from ansible._internal._templating._jinja_bits import AnsibleEnvironment
+from ansible.collections.list import list_collection_dirs
 from ansible.executor.process.worker import WorkerProcess
 from ansible.plugins.loader import filter_loader, test_loader
 from ansible.vars import manager
@@ -189,6 +190,12 @@ class Output:
         return ""
 
 
+@functools.cache
+def _import_collections():
+    """For a module of a collection, Mitogen lists all collections, which imports them. Forks inherit that."""
+    list(list_collection_dirs())
+
+
 class Worker(WorkerProcess):
     """Runs a task in the controller's own process, if it needs no host."""
 
@@ -203,8 +210,11 @@ class Worker(WorkerProcess):
     caching = frozenset(("bulkhead_check", "bulkhead_checkpoint", "bulkhead_packages"))
 
     def start(self):
-        if not self._ran_here():
-            super().start()
+        if self._ran_here():
+            return
+        if "." in self._task.action.removeprefix("ansible.builtin."):
+            _import_collections()
+        super().start()
 
     def _ran_here(self):
         task = self._task
