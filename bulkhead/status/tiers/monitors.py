@@ -89,17 +89,17 @@ def _check_prometheus(judge: Judge, host: str, prometheus: Prometheus) -> None:
 def _check_notifications(judge: Judge, host: str, prometheus: Prometheus, receivers: set[str] | None) -> None:
     failed = prometheus.failing_receivers if receivers is None else prometheus.failing_receivers & receivers
     # A monitor does not try again once another has delivered, so an old failure says little about it.
-    delivered = {
+    working_elsewhere = {
         name
         for name in failed - prometheus.recent_failures
         for other in judge.reached("monitors")
         if other.prometheus and name not in other.prometheus.failing_receivers
     }
-    if names := sorted(failed - delivered):
+    if names := sorted(failed - working_elsewhere):
         message = f"{host}: the last notification to {listed(names)} failed"
         judge.report(Code.monitor_notifications_failing, host, message, "bulkhead alerts.test")
-    if names := sorted(delivered):
-        message = f"{host}: the last notification to {listed(names)} failed, and another monitor took over"
+    if names := sorted(working_elsewhere):
+        message = f"{host}: the last notification to {listed(names)} failed, but not on another monitor"
         judge.report(Code.monitor_notification_missed, host, message, "bulkhead alerts.test")
 
 
