@@ -78,7 +78,8 @@ def test_no_worker_is_drained(status: dict[str, Any], inventory: Inventory) -> N
     }
 
 
-def test_the_screen_fits_80_columns(fab_healthy: Fab) -> None:
+def test_the_screen_fits_80_columns(fab_healthy: Fab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("COLUMNS", raising=False)
     result = fab_healthy("queues")
     assert result.returncode == 0, result.stdout
     assert "HEALTHY" in result.stdout

@@ -138,7 +138,10 @@ def test_hosts_report_their_updates(status: dict[str, Any]) -> None:
     assert {report["error"] for report in status["updates"].values()} == {""}
 
 
-def test_the_screen_fits_80_columns_and_has_no_colour_without_a_terminal(fab_healthy: Fab) -> None:
+def test_the_screen_fits_80_columns_and_has_no_colour_without_a_terminal(
+    fab_healthy: Fab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("COLUMNS", raising=False)
     result = fab_healthy("status")
     assert result.returncode == 0
     assert "HEALTHY" in result.stdout
