@@ -38,3 +38,5 @@ verifier:
     ansible-inventory: ""
     # Lists the slowest tests in the scenario's log.
     durations: "60"
+    # Logs each test's result at once. Otherwise a step shows nothing for half an hour.
+    verbosity: "1"
