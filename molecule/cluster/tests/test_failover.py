@@ -167,6 +167,7 @@ def test_planned_failover_and_failback_lose_no_request(
 
 
 @only_long  # planned moves with all kinds of clients run in each form
+@pytest.mark.usefixtures("fails_back")
 def test_long_http2_response_survives_a_planned_failover(inventory: Inventory, fab: Any) -> None:
     """HAProxy asks the client to close the connection while a response is still in flight."""
     address = public(inventory)[0]
