@@ -230,7 +230,7 @@ class Environment(Lenient):
         description="Drills: connections that may break on addresses of healthy load balancers.",
     )
     drill_wait_ms: Positive = Field(
-        50, description="Drills: longest wait of any new request in a planned move."
+        50, description="Drills: longest wait of a new request in a planned move, outside its pauses."
     )
 
 

@@ -43,6 +43,7 @@ class Balancers:
         self.neighbours: dict[str, dict[str, str]] = {}  # each host's neighbour table
         self.asked: list[str] = []  # each round over SSH
         self.cloud_problem = ""
+        self.pauses = ()
 
     # queries
 

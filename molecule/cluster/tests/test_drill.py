@@ -34,7 +34,8 @@ Fab = Callable[..., subprocess.CompletedProcess[str]]
 @only_long
 @pytest.mark.parametrize("name", FAULTS)
 def test_drill_reports_its_result_and_restores_the_cluster(name: str, fab: Fab) -> None:
-    result = fab("drill", name, f"--duration={SECONDS}", DRAIN, "--yes")
+    deadline = [] if name == "lb.planned" else [DRAIN]  # it would close connections that the drill counts
+    result = fab("drill", name, f"--duration={SECONDS}", *deadline, "--yes")
     print(result.stdout + result.stderr)
     assert result.returncode == 0
     match = re.search(r"Report: (\S+[.]html)", result.stdout)

@@ -194,6 +194,16 @@ def test_a_planned_move_is_judged_by_the_longest_wait() -> None:
     assert not judged(recording, "lb.planned")["drill_wait_ms"].kept
 
 
+def test_pause_for_the_internal_vip_is_reported_but_not_judged() -> None:
+    recording = empty()
+    recording.pauses = [(BEGAN + 8, BEGAN + 9.5)]
+    recording.samples = [asked(7.99, 1600), asked(9.0, 800), asked(9.7, 300), asked(10.0, 49)]
+    wait = judged(recording, "lb.planned")["drill_wait_ms"]
+    assert (wait.measured, wait.more.split()[0]) == (49, "1600")
+    recording.samples.append(asked(9.9, 51))
+    assert not judged(recording, "lb.planned")["drill_wait_ms"].kept
+
+
 def test_drill_without_requests_is_over_budget() -> None:
     assert not judged(empty(), "lb.freeze")["drill_gap_ms"].kept
 

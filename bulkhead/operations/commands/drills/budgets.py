@@ -106,8 +106,14 @@ def _broken(recording: Recording, fault: Fault, limit: float) -> Measurement:
 
 
 def _wait(recording: Recording, _fault: Fault, limit: float) -> Measurement:
+    paused = round(measured.longest_wait(recording, paused=True))
     return Measurement(
-        WAIT, "longest wait for a new request", round(measured.longest_wait(recording)), limit, "ms"
+        WAIT,
+        "longest wait for a new request",
+        round(measured.longest_wait(recording)),
+        limit,
+        "ms",
+        f"{paused} ms in the pauses for the internal VIP" if paused else "",
     )
 
 

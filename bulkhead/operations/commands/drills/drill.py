@@ -154,6 +154,7 @@ class Drill:
             self._scene.wait(AFTER_SECONDS)
             recording.ended = self._scene.now()
         recording.samples, recording.claims, recording.reached = load.samples, watch.claims, watch.reached
+        recording.pauses = self._balancers.pauses
         return recording
 
     def _inject(self, struck: str, record: ledger.Record) -> None:

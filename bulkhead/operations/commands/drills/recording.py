@@ -64,6 +64,7 @@ class Recording:
     samples: list[Sample] = field(default_factory=list)
     claims: list[Claim] = field(default_factory=list)
     reached: list[PacketPath] = field(default_factory=list)
+    pauses: Sequence[tuple[float, float]] = ()  # of requests, while an internal VIP's connections are closed
 
     def elsewhere(self) -> set[str]:
         """Addresses of the other load balancers. Their clients should be unaffected."""
@@ -189,13 +190,28 @@ def broken(recording: Recording, addresses: Iterable[str] | None = None) -> Coun
     )
 
 
-def longest_wait(recording: Recording) -> float:
-    """The latency in ms of the slowest successful response on a new connection since the fault."""
+def _backlogs(recording: Recording) -> list[tuple[float, float]]:
+    """Each pause, extended until its requests had their responses. Later ones queue behind them."""
+    opening = [sample for sample in recording.samples if sample.kind in OPENING]
+    return [
+        (start, max([end, *(sample.ended for sample in opening if start <= sample.at < end)]))
+        for start, end in recording.pauses
+    ]
+
+
+def longest_wait(recording: Recording, *, paused: bool = False) -> float:
+    """The latency in ms of the slowest successful response on a new connection since the fault, among the
+    requests that met a pause or among the others."""
+    backlogs = _backlogs(recording)
+
+    def was_paused(sample: Sample) -> bool:
+        return any(sample.at < end and start < sample.ended for start, end in backlogs)
+
     return max(
         (
             sample.milliseconds
             for sample in since_fault(recording, recording.samples)
-            if sample.good and sample.kind in OPENING
+            if sample.good and sample.kind in OPENING and was_paused(sample) == paused
         ),
         default=0.0,
     )

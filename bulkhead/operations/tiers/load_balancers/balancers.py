@@ -6,7 +6,7 @@ import ipaddress
 import json
 import shlex
 import time
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Protocol
@@ -104,6 +104,9 @@ class LoadBalancers(Hosts, Protocol):
 
     def requests_paused(self) -> AbstractContextManager[None]: ...
 
+    @property
+    def pauses(self) -> Sequence[tuple[float, float]]: ...
+
     def hold(self, name: str, hosts: list[str]) -> None: ...
 
     def release(self, name: str, hosts: list[str]) -> None: ...
@@ -123,6 +126,7 @@ class RealLoadBalancers(Facade):
     """The load balancers of an inventory, over SSH."""
 
     group = "load_balancers"
+    pauses: Sequence[tuple[float, float]] = ()  # when each `requests_paused` started and finished
 
     def hand_over_states(self) -> Mapping[str, HandOverState]:
         results = answers_of(self._query(self._hosts, "tell"), doing="Querying the load balancers")
@@ -144,10 +148,12 @@ class RealLoadBalancers(Facade):
     @contextmanager
     def requests_paused(self) -> Iterator[None]:
         """New requests wait during the block, which starts when short ones have finished."""
+        started = time.time()
         with clients_held(self._inventory, self._connections):
             # There is no condition to wait for: HAProxy counts endless streams as running requests.
             time.sleep(SHORT_SECONDS)  # lets running requests finish
             yield
+        self.pauses = (*self.pauses, (started, time.time()))
 
     def _query(self, hosts: Collection[str], action: str) -> Mapping[str, Any]:
         return self._connections.map_hosts(
