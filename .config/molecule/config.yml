@@ -40,3 +40,4 @@ verifier:
     durations: "60"
     # Logs each test's result at once. Otherwise a step shows nothing for half an hour.
     verbosity: "1"
+    override-ini: console_output_style=classic  # Molecule would wrap the padding before each percentage
