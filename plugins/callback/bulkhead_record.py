@@ -83,6 +83,13 @@ def _certificate(arguments: Values, _result: Values) -> Iterator[Check]:
         yield Check("exit code of", shlex.join(["openssl", "x509", "-in", path, "-checkend", seconds]), "0")
 
 
+def _warning(arguments: Values, _result: Values) -> list[Check]:
+    """While a warning applies, every converge repeats it."""
+    if arguments["lines"]:
+        raise UncoveredError
+    return []
+
+
 def _command(task: Any, arguments: Values, result: Values) -> Iterator[Check]:
     """A command that also runs in a dry run changes nothing, so it can be repeated."""
     if "removes" in arguments and str(result.get("msg")).startswith("Did not run command"):
@@ -97,6 +104,7 @@ def _command(task: Any, arguments: Values, result: Values) -> Iterator[Check]:
 RULES: dict[str, Callable[[Values, Values], Any]] = {
     "bulkhead_packages": _packages,
     "bulkhead_service": _unit,
+    "bulkhead_warning": _warning,
     "systemd_service": _unit,
     "stat": _stat,
     "find": _find,

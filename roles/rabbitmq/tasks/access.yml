@@ -1,7 +1,8 @@
 ---
+# The order of the keys differs from one export to the next.
 - name: Let later converges check the definitions
   bulkhead_check:
-    output_of: rabbitmqctl --silent export_definitions - --format json
+    output_of: rabbitmqctl --silent export_definitions - --format json | python3 -I -m json.tool --sort-keys
   run_once: true
 
 # One broker is enough. Without no_log, because the module hides passwords and its errors must be readable.
