@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Mapping
 from typing import Any
 
 from ansible.plugins.callback import CallbackBase
@@ -26,6 +27,17 @@ BOOKKEEPING = {
 
 def _is_work(task: Any) -> bool:
     return task.action.removeprefix("ansible.builtin.") not in BOOKKEEPING
+
+
+def _has_failed(item: Any) -> bool:
+    """Some modules return a list of text under the key that has a loop's items."""
+    return isinstance(item, Mapping) and bool(item.get("failed"))
+
+
+def _reason(result: Mapping[str, Any]) -> str:
+    message = str(result.get("msg") or result.get("stderr") or result.get("stdout") or "no message")
+    stderr = result.get("stderr") or ""
+    return message if stderr in message else f"{message}\n{stderr}"
 
 
 class CallbackModule(CallbackBase):
@@ -72,12 +84,8 @@ class CallbackModule(CallbackBase):
         if ignore_errors:
             return
         self._print_heading()
-        values = result._result
-        message = values.get("msg") or values.get("stderr") or values.get("stdout") or "no message"
-        if "results" in values:
-            message = "; ".join(str(item.get("msg", "")) for item in values["results"] if item.get("failed"))
-        if values.get("stderr") and values["stderr"] not in str(message):
-            message = f"{message}\n{values['stderr']}"
+        items = [item for item in result._result.get("results", ()) if _has_failed(item)]
+        message = "\n".join(map(_reason, items or [result._result]))
         self._display.display(f"FAILED on {result._host.get_name()}: {self.task}\n{message}", color="red")
 
     def v2_runner_on_unreachable(self, result: Any) -> None:

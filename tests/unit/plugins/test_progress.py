@@ -15,6 +15,19 @@ from bulkhead.config.places import FILES
 pytestmark = pytest.mark.real_programs
 
 
+def run(tmp_path, plays):
+    (tmp_path / "play.yml").write_text(yaml.safe_dump(plays))
+    return subprocess.run(
+        ["ansible-playbook", str(tmp_path / "play.yml"), "--inventory", "lb1,lb2"],
+        cwd=FILES,
+        env={**os.environ, "ANSIBLE_STDOUT_CALLBACK": "bulkhead_progress", "ANSIBLE_STRATEGY": "linear"},
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+
+
 def test_only_plays_with_work_have_a_heading(tmp_path: Path) -> None:
     work = {"bulkhead_warning": {"lines": []}}  # an action that needs no connection
     play = {"hosts": "lb1,lb2", "gather_facts": False, "tasks": [work]}
@@ -26,16 +39,8 @@ def test_only_plays_with_work_have_a_heading(tmp_path: Path) -> None:
         {**play, "name": "Bookkeeping", "tasks": [{"ansible.builtin.set_fact": {"size": 1}}]},
         {**play, "name": "Conditional", "tasks": [{**work, "when": "inventory_hostname == 'lb2'"}]},
     ]
-    (tmp_path / "play.yml").write_text(yaml.safe_dump(plays))
-    result = subprocess.run(
-        ["ansible-playbook", str(tmp_path / "play.yml"), "--inventory", "lb1,lb2"],
-        cwd=FILES,
-        env={**os.environ, "ANSIBLE_STDOUT_CALLBACK": "bulkhead_progress", "ANSIBLE_STRATEGY": "linear"},
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=True,
-    )
+    result = run(tmp_path, plays)
+    assert result.returncode == 0
     lines = re.findall(r"^ +\d+:\d\d  (.*)$", result.stdout, re.MULTILINE)
     assert lines == [
         "Controller",
@@ -44,3 +49,10 @@ def test_only_plays_with_work_have_a_heading(tmp_path: Path) -> None:
         "Conditional",
         "0 changed on 2 hosts",
     ]
+
+
+@pytest.mark.parametrize("loop", [{}, {"loop": [1]}])
+def test_failure_shows_standard_error(tmp_path, loop):
+    task = {"ansible.builtin.shell": "expr 6 '*' 7 >&2; false", **loop}
+    play = {"hosts": "lb1", "connection": "local", "become": False, "gather_facts": False, "tasks": [task]}
+    assert "42" in run(tmp_path, [play]).stdout.splitlines()
