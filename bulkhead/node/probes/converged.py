@@ -13,6 +13,7 @@ import pwd
 import stat
 import subprocess
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
@@ -24,6 +25,7 @@ RECORDS = Path("/var/lib/bulkhead/converged.json")
 # A file for each path whose handlers may not have run (ADR 43). It names the run that changed the path.
 UNAPPLIED = Path("/var/lib/bulkhead/unapplied")
 COMMAND_SECONDS = 30
+_PLAYS_AT_ONCE = 4
 UNIT_PROPERTIES = "ActiveState,UnitFileState,NeedDaemonReload"
 UNKNOWN = "cannot be read"  # never equals an expected value
 NO_RECORD, OTHER_INPUTS = "no record", "changed settings or version"
@@ -133,5 +135,7 @@ def main(request: Mapping[str, Any]) -> None:
             check[2] = observe(check[0], check[1]) if check[2] is None else check[2]
     if request["save"]:
         replace(RECORDS, json.dumps(records | request["save"]), 0o600)
-    differences = {play: difference(records.get(play), inputs) for play, inputs in request["verify"].items()}
-    print(json.dumps(differences))
+    plays = request["verify"]
+    with ThreadPoolExecutor(min(_PLAYS_AT_ONCE, os.cpu_count() or 1)) as pool:
+        differences = pool.map(difference, map(records.get, plays), plays.values())
+    print(json.dumps(dict(zip(plays, differences, strict=True))))
