@@ -24,7 +24,8 @@ TAR = (
     f"tar --create --mtime=@{EPOCH} --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --format=gnu "
     '--directory="$1" --no-recursion --null --files-from=-'
 )
-COMPRESS = 'zstd --quiet -6 -T0 >>"$2"'
+# Every build compresses all packages. Level 6 takes nearly three times as long, and saves 6 %.
+COMPRESS = 'zstd --quiet -3 -T0 >>"$2"'
 # Without the two empty blocks that end a tar stream.
 PACK_HEAD = f"{TAR} --blocking-factor=1 | head --bytes=-1024 | {COMPRESS}"
 PACK_REST = f"{TAR} | {COMPRESS}"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import platform
 import shutil
-import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -49,8 +48,7 @@ def _prepare(prefix: Path) -> None:
     library = next(prefix.glob("lib/python3.*/os.py")).resolve().parent
     (library / "sitecustomize.py").write_text(SITE)
     # The bundled bytecode depends on file timestamps, which releases do not keep.
-    command = [str(prefix / "bin/python3"), *tools.COMPILE, "-f", str(library)]
-    subprocess.run(command, stdout=subprocess.DEVNULL, env={"PYTHONHASHSEED": "0"}, check=False)
+    tools.compile_all(library, {"PYTHONHASHSEED": "0"}, prefix / "bin/python3")
 
 
 def bundle(interpreter: Path, tree: Path, environment: Mapping[str, str]) -> None:

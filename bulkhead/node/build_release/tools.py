@@ -50,7 +50,7 @@ def compile_all(place: Path, environment: Mapping[str, str], python: Path = DEBI
 
     def compile_part(part: int) -> None:
         subprocess.run(
-            [str(python), *COMPILE, "-i", "-"],
+            [str(python), *COMPILE, "-f", "-i", "-"],
             input=b"\n".join(map(os.fsencode, files[part::_PARTS])),
             env=environment,
             stdout=subprocess.DEVNULL,
