@@ -94,9 +94,12 @@ def blog(webhook):
     edit("pooling: transaction", "application", "pooling")
     assert "/srv/blog" in bulkhead("converge", "--dry-run")
     assert on("host1", "find /etc /srv -name '*blog*'") == ""
+    workers = "systemctl show --value --property=InvocationID 'shop-queue-default@*'"
+    assert (before := on("host1", workers).strip())
     with under_load("shop"):
         bulkhead("converge")
         bulkhead("deploy", "--app", "blog", "--yes")
+    assert on("host1", workers).strip() == before
 
 
 def test_added_application_has_its_own_python_and_database():

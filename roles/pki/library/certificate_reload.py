@@ -135,8 +135,13 @@ def main() -> None:
         for unit in sorted(running)
         if unit == name or (name in PER_APPLICATION and unit.startswith((f"{name}-", f"{name}@")))
     }
+    # The application reads only the CAs. After an expiry, its workers may be waiting long between retries.
+    is_affected = services.previous_authorities.exists() or services.has_expired(
+        services.previous_certificate
+    )
+    result = {"changed": True, "units": list(actions), "affects_application": is_affected}
     if module.check_mode:
-        module.exit_json(changed=True, units=list(actions))
+        module.exit_json(**result)
     complete = True
     for unit, action in actions.items():
         try:
@@ -150,7 +155,7 @@ def main() -> None:
     if complete:
         services.previous_certificate.unlink(missing_ok=True)
         services.previous_authorities.unlink(missing_ok=True)
-    module.exit_json(changed=True, units=list(actions))
+    module.exit_json(**result)
 
 
 if __name__ == "__main__":

@@ -84,8 +84,10 @@
   certificate_reload:
     directory: "{{ pki_directory }}"
     host: "{{ inventory_hostname }}"
+  register: __pki_reloaded
   notify: node certificate changed
 
 - name: Remember the renewal for later plays
   ansible.builtin.set_fact:
     __pki_renewed: true
+    __pki_affects_application: "{{ __pki_reloaded.affects_application or __pki_affects_application | default(false) }}"

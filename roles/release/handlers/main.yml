@@ -1,5 +1,5 @@
 ---
-# The order matters. The last two run on one host at a time, and return when the host serves requests again.
+# The order matters. Those with `throttle` return when the host serves requests again.
 - name: Reload systemd
   ansible.builtin.systemd_service:
     daemon_reload: true
@@ -44,13 +44,18 @@
   register: __release_restarted
   changed_when: "'restarted' in __release_restarted.stdout"
 
+- name: Pass new CAs on to the application
+  ansible.builtin.assert: {that: true, quiet: true}
+  when: __pki_affects_application | default(true)
+  listen: node certificate changed
+  changed_when: true
+  notify: application settings changed
+
 - name: Reload the application
   ansible.builtin.command:
     cmd: /usr/local/lib/bulkhead/release{{ release_suffix }} reload
     removes: /usr/local/lib/bulkhead/release{{ release_suffix }}   # missing if the first run failed early
   throttle: 1
-  listen:
-    - node certificate changed
-    - application settings changed
+  listen: application settings changed
   register: __release_reloaded
   changed_when: __release_reloaded.stdout is search('reloaded|restarted')
