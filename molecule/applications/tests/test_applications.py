@@ -94,12 +94,9 @@ def blog(webhook):
     edit("pooling: transaction", "application", "pooling")
     assert "/srv/blog" in bulkhead("converge", "--dry-run")
     assert on("host1", "find /etc /srv -name '*blog*'") == ""
-    workers = "systemctl show --value --property=InvocationID 'shop-queue-default@*'"
-    assert (before := on("host1", workers).strip())
     with under_load("shop"):
         bulkhead("converge")
         bulkhead("deploy", "--app", "blog", "--yes")
-    assert on("host1", workers).strip() == before
 
 
 def test_added_application_has_its_own_python_and_database():
@@ -288,6 +285,16 @@ def test_both_survive_the_primary_host_and_it_catches_up():
     lab_operator.create_machines()
     healthy_status()
     assert on(victim, "cat /srv/shop/current/app/edition /srv/blog/current/app/edition").split() == ["0", "1"]
+
+
+@pytest.mark.step(name="rotation")
+def test_renewed_certificate_restarts_no_worker():
+    worker = "systemctl show --value --property=InvocationID 'shop-queue-default@*'"
+    assert (before := on("host1", worker).strip())
+    edit("public_names: [blog.example, news.example]", "public_names")
+    bulkhead("converge", "workers")
+    assert "DNS:news.example" in on("host1", "openssl x509 -noout -text -in /etc/bulkhead/pki/node.crt")
+    assert on("host1", worker).strip() == before
 
 
 @pytest.mark.step(name="rotation")
