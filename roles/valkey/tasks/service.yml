@@ -27,8 +27,3 @@
     argv: ["{{ __valkey_member_program }}", wait, --wait, "{{ valkey_wait_seconds }}"]
   changed_when: false
   when: not ansible_check_mode
-  tags: covered
-
-- name: Let later converges check that the member has joined
-  bulkhead_check:
-    succeeds: "{{ __valkey_member_program }} wait --wait 0"
