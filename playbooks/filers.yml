@@ -5,6 +5,9 @@
   hosts: filers
   gather_facts: false
   roles:
+    # A pair verifies etcd's certificates.
+    - role: pki
+      when: nfs_server_pair | default({}) | length > 0
     - role: nfs_server
   post_tasks:
     - name: Finish the play

@@ -33,6 +33,7 @@ _SCENARIOS = {
     "bulkhead_acme_": "three_hosts",
     "bulkhead_disk_": "unattended",
     "object_store|uploads|dns|host_endpoint_up|load_balancer_drained": "dead_host",
+    "bulkhead_filer_": "filer_pair",
     "bulkhead_timer_": "applications",
     'kind="beat"': "cluster",
     "": "monitors",

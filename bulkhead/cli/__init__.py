@@ -16,6 +16,7 @@ from bulkhead.cli import (
     cloud,
     db,
     dead_letters,
+    filers,
     host,
     lb,
     logs,
@@ -73,6 +74,7 @@ namespace = Collection(
     workers=Collection("workers", restart=on.restart_workers),
     secrets=settings.secrets,
     settings=settings.variables,
+    filers=filers.collection,
     volumes=volumes,
     uploads=uploads.collection,
     repos=Collection("repos", on.move),
@@ -121,6 +123,7 @@ COMMANDS = {
     "Disaster recovery": ("recover", "db.promote"),
     "Uploads and repositories": (
         "uploads.import",
+        "filers.failover",
         "repos.move",
         "volumes.evacuate",
         "volumes.confirm",

@@ -94,6 +94,7 @@ EXAMPLES = {
     "deploy": "--batches 1,50%,100% --bake 60",
     "drain": "app1 --pool web",
     "drill": "lb.freeze --dry-run",
+    "filers.failover": "nfs2",
     "host.add": "app3",
     "host.remove": "host1 --tier databases",
     "host.replace": "db2",

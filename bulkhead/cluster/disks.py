@@ -47,7 +47,7 @@ def places(inventory: Inventory, host: Host) -> dict[str, str]:
     if host.name in repository_hosts(inventory):
         contents["/var/lib/pgbackrest"] = BACKUPS
     for volume in _volumes(inventory):
-        if volume.get("filer") == host.name:
+        if host.name in (volume.get("filer"), volume.get("peer")):
             contents[volume["export"]] = f"volume {volume['id']}"
     return contents | EVERYWHERE
 

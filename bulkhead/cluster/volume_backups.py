@@ -91,12 +91,14 @@ def lost_files_hint(volume: str) -> str:
 
 
 def hosts(inventory: Inventory, down: Container[str] = ()) -> dict[str, str]:
-    """The host that backs up each volume. The object store has a standby, for a host that is `down`."""
+    """The host that backs up each volume. The object store and a pair have another for one that is `down`."""
     inventory = inventory.cluster
     volumes: Iterable[Any] = inventory.variables.get("volumes") or ()
     clients = inventory.hosts("workers") or inventory.hosts("app_servers")
     described = [
-        volume for volume in volumes if isinstance(volume, Mapping) and {"id", "state"} <= volume.keys()
+        {**volume, "filer": volume["peer"]} if volume.get("peer") and volume.get("filer") in down else volume
+        for volume in volumes
+        if isinstance(volume, Mapping) and {"id", "state"} <= volume.keys()
     ]
     for id in filter(None, map(stored_volume, inventory.per_application)):
         mirror = uploads.mirror_volume(id, [host.name for host in inventory.hosts(uploads.GROUP)], {})

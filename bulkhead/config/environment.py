@@ -106,6 +106,12 @@ class Volume(Model):
     export: AbsolutePath | None = Field(
         None, description="Directory on the filer where the device is mounted, and that is exported."
     )
+    peer: InventoryName | None = Field(
+        None, description="A second filer, which keeps a live copy on a device with the same path."
+    )
+    address: Address | None = Field(
+        None, description="With `peer`: the virtual IP that clients mount. It moves between the two filers."
+    )
     local: bool = Field(
         False, description="`true`: a directory on the disk of the only host that runs the application."
     )
@@ -116,6 +122,8 @@ class Volume(Model):
             raise PydanticCustomError("form", "cannot be local and have a filer")
         if len({self.filer is None, self.device is None, self.export is None}) > 1:
             raise PydanticCustomError("form", "must have all of filer, device and export, or none of them")
+        if (self.peer is None) != (self.address is None) or (self.peer and not self.filer):
+            raise PydanticCustomError("form", "must have all of filer, peer and address to be replicated")
         return self
 
 

@@ -1,7 +1,9 @@
 """Derives the settings of filers and their clients from the description of volumes. Pure functions."""
 
+import ipaddress
 import uuid
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 # Clients mount every volume here, by id.
@@ -11,6 +13,52 @@ DIRECTORY = "/srv/volumes"
 MEGABYTES_PER_THREAD = 10
 LEAST_THREADS = 8
 MOST_THREADS = 256
+
+# On a filer of a pair, these must run instead of the NFS server.
+PAIR_UNITS = ("filer-watch.service", "filer-drbd.service")
+
+
+@dataclass(frozen=True)
+class Pair:
+    """Two filers that replicate a volume."""
+
+    volume: str
+    hosts: tuple[str, str]  # the first starts as the primary
+    address: str
+    is_retired: bool = False
+
+    def peer_of(self, host: str) -> str:
+        return self.hosts[host == self.hosts[0]]
+
+
+def pairs_of(volumes: Iterable[Any] | None) -> dict[str, Pair]:
+    """The pair of each filer that is in one."""
+    pairs = (
+        Pair(
+            volume["id"],
+            (volume["filer"], volume["peer"]),
+            volume["address"],
+            volume.get("state") == "retired",
+        )
+        for volume in volumes or ()
+        if isinstance(volume, Mapping) and all(map(volume.get, ("id", "filer", "peer", "address")))
+    )
+    return {host: pair for pair in pairs for host in pair.hosts}
+
+
+def obstacle_to_moving(links: Iterable[Mapping[str, Any]], own: str, others: Iterable[str]) -> str:
+    """Why a host with the address `own` does not reach the others by ARP; empty if it does. `links` is from
+    `ip -json address`."""
+    for link in links:
+        for entry in link.get("addr_info", ()):
+            if entry.get("local") != own:
+                continue
+            if "NOARP" in link["flags"] or "BROADCAST" not in link["flags"]:
+                return f"{link['ifname']} does not use ARP"
+            network = ipaddress.ip_network(f"{own}/{entry['prefixlen']}", strict=False)
+            outside = [address for address in others if ipaddress.ip_address(address) not in network]
+            return f"{outside[0]} is outside {network}, the network of {link['ifname']}" if outside else ""
+    return f"no interface has its node_address, {own}"
 
 
 def path_of(volume_id: str) -> str:
@@ -55,7 +103,7 @@ def volumes_on(volumes: Iterable[Mapping[str, Any]], filer: str, environment: st
             "unit": unit_of(volume["export"]) + ".mount",
         }
         for volume in volumes
-        if volume.get("filer") == filer
+        if filer in (volume.get("filer"), volume.get("peer"))
     ]
 
 
@@ -65,7 +113,7 @@ def mounts_of(volumes: Iterable[Mapping[str, Any]], addresses: Mapping[str, str]
     return [
         {
             "id": volume["id"],
-            "source": f"{addresses[volume['filer']]}:{volume['export']}",
+            "source": f"{volume.get('address') or addresses[volume['filer']]}:{volume['export']}",
             "path": path_of(volume["id"]),
             "unit": unit_of(path_of(volume["id"])),
             "state": volume["state"],

@@ -188,7 +188,7 @@ _RECORDS = (
             "/var/lib/etcd": "etcd",
         },
         ports=(
-            Port(2379, ("databases", "workers", "caches"), "etcd"),
+            Port(2379, ("databases", "workers", "caches", "filers"), "etcd"),
             Port(2380, ("databases",), "etcd's members"),
             Port(5432, ("databases", "load_balancers", *_CLIENTS), "PostgreSQL"),
             Port(6432, ("load_balancers", *_CLIENTS), "PgBouncer", variable="pgbouncer_port"),
@@ -294,7 +294,7 @@ _RECORDS = (
         prefix="nfs",
         needs_ipv4=True,
         units=("nfs-server.service",),
-        ports=(Port(2049, _CLIENTS, "NFS"),),
+        ports=(Port(2049, _CLIENTS, "NFS"), Port(7788, ("filers",), "replication in a pair")),
     ),
     Tier(
         group="builders",

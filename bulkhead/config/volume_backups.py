@@ -53,11 +53,12 @@ def backed_up_on(
             **({"local": True} if volume.get("local") else {}),
             **({"key": volume["key"]} if "key" in volume else {}),
             **({"standby_for": volume["address"]} if volume.get("standby") == host else {}),
+            **({"paired": True} if volume.get("peer") else {}),
             "password": derived(key, volume["id"], "backups"),
             "stores": [_store(store, volume["id"], key) for store in stores],
         }
         for volume in all_volumes
-        if host in (hosts.get(volume["id"]), volume.get("standby"))
+        if volume["id"] in hosts and host in (hosts[volume["id"]], volume.get("standby"), volume.get("peer"))
     ]
 
 

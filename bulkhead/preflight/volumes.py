@@ -147,15 +147,19 @@ def _nested(cluster: Cluster) -> Iterator[Problem]:
 def _public(cluster: Cluster) -> Iterator[Problem]:
     """NFS has no encryption here, and a filer trusts the addresses and user IDs of its clients."""
     filers = [
-        volume.filer for volume in cluster.volumes.values() if volume.filer and volume.state != "retired"
+        host
+        for volume in cluster.volumes.values()
+        for host in (volume.filer, volume.peer)
+        if host and (volume.state != "retired" or volume.peer)
     ]
     hosts = dict.fromkeys([*filers, *cluster.group("app_servers"), *cluster.group("workers")])
     addresses = {host: cluster.hosts[host].get("node_address") for host in hosts if host in cluster.hosts}
     public = [f"{host} ({address})" for host, address in addresses.items() if _is_public(address)]
     if filers and public and len(hosts) > 1 and cluster.variable("nfs_allow_public_addresses") is not True:
+        traffic = "NFS and DRBD are" if any(volume.peer for volume in cluster.volumes.values()) else "NFS is"
         yield Problem(
             cluster.within("volumes"),
-            f"NFS is not encrypted, and would use the public address of {listed(public)}",
+            f"{traffic} not encrypted, and would use the public address of {listed(public)}",
             public[0],
             "Set node_address to addresses of a private network, or keep the files in a bucket. If only your "
             "hosts are on this network, set `nfs_allow_public_addresses: true`.",

@@ -218,6 +218,8 @@ class Code(Enum):
     object_store_misrouted = WARNING, STORE, "A load balancer does not route to a healthy member"
     object_store_syncing = NOTICE, STORE, "A member is copying files from the others"
 
+    filer_no_primary = CRITICAL, FILER, "Neither filer of a pair serves its volume"
+    filer_not_replicated = WARNING, FILER, "Only one filer of a pair has a current copy"
     volume_write_failed = WARNING, FILER, "A host cannot write to a volume"
     volume_write_slow = WARNING, FILER, "A small write to a volume takes more than 200 ms"
     volume_full = WARNING, FILER, "A volume has reached its quota"

@@ -24,6 +24,7 @@ from bulkhead.cluster import (
     volume_backups,
 )
 from bulkhead.config.fence import Fence, FencedHost
+from bulkhead.node.filers.state import FilerState
 from bulkhead.node.load_balancers.cloud_addresses import Seen
 from bulkhead.status.outside import Answer
 
@@ -160,6 +161,7 @@ class HostFacts:
     maintenance_mode: bool = False
     memory: tuple[MemoryUse, ...] = ()
     uploads_journal: bool | None = None  # collected only where the inventory enables it
+    filer_pair: FilerState | None = None
 
     @property
     def outdated(self) -> bool:

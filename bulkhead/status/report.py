@@ -74,6 +74,17 @@ class ObjectStore:
 
 
 @dataclass(frozen=True)
+class Filer:
+    """A host of a pair."""
+
+    name: str
+    volume: str
+    role: str
+    state: str
+    is_healthy: bool
+
+
+@dataclass(frozen=True)
 class View:
     environment: str
     sources: str
@@ -111,6 +122,7 @@ class View:
     object_stores: tuple[ObjectStore, ...] = ()
     applications: Mapping[str, View] = field(default_factory=dict)  # by name, if the cluster has several
     memory: tuple[MemoryUse, ...] = ()
+    filers: tuple[Filer, ...] = ()
 
     @property
     def exit_code(self) -> int:

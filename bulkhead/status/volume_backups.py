@@ -32,7 +32,11 @@ def view(judge: Judge) -> tuple[VolumeBackups, ...]:
         return ()  # already reported
     rows: list[VolumeBackups] = []
     usual_hosts = volume_backups.hosts(judge.inventory)
-    down = [name for name, node in judge.facts.nodes.items() if node.unreachable is not None]
+    down = [
+        name
+        for name, node in judge.facts.nodes.items()
+        if node.unreachable is not None or (node.filer_pair and not node.filer_pair.is_serving)
+    ]
     for id, host in volume_backups.hosts(judge.inventory, down).items():
         if not judge.inventory.host(host).variables.get(backups.KEY):
             return ()  # already reported

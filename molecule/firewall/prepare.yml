@@ -33,7 +33,7 @@
           - path: /etc/systemd/system/echo.socket
             content: |
               [Socket]
-              {% for port in [443, 2222, 5432, 8001, 8002, 8003, 8080, 8090, 9100, 9998, 9999] %}
+              {% for port in [443, 2049, 2222, 2379, 5432, 7788, 8001, 8002, 8003, 8080, 8090, 9100, 9998, 9999] %}
               ListenStream={{ port }}
               {% endfor %}
               Accept=yes

@@ -8,7 +8,15 @@ from typing import Any
 
 from bulkhead.config import uploads
 from bulkhead.config.backups import UploadsBucket
-from bulkhead.config.filers import mounted_otherwise, mounts_of, path_of, threads_for, volumes_on
+from bulkhead.config.filers import (
+    mounted_otherwise,
+    mounts_of,
+    obstacle_to_moving,
+    pairs_of,
+    path_of,
+    threads_for,
+    volumes_on,
+)
 from bulkhead.config.schema import plain
 from bulkhead.config.shape import node_servers
 from bulkhead.config.volume_backups import backed_up_on, logins, stores
@@ -35,6 +43,26 @@ def storage_options(bucket: Any, keys: Any) -> str:
 def filer_volumes(volumes: Any, filer: str, environment: str) -> list[dict[str, Any]]:
     """`volumes | filer_volumes(inventory_hostname, environment_name)`."""
     return volumes_on(plain(volumes), str(filer), str(environment))
+
+
+def filer_pair(volumes: Any, filer: str, hostvars: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
+    """`volumes | filer_pair(inventory_hostname, hostvars)`. Empty for a single filer."""
+    pair = pairs_of(plain(volumes)).get(str(filer))
+    if pair is None or not all(host in hostvars for host in pair.hosts):  # preflight reports the latter
+        return {}
+    own, peer = node_servers([filer, pair.peer_of(filer)], hostvars)
+    return {
+        "address": pair.address,
+        "node_address": str(own["address"]),
+        "peer": str(peer["name"]),
+        "peer_address": str(peer["address"]),
+        "is_first": filer == pair.hosts[0],
+    }
+
+
+def pair_obstacle(links: Any, pair: Mapping[str, str]) -> str:
+    """`(ip's output) | pair_obstacle(nfs_server_pair)`."""
+    return obstacle_to_moving(plain(links), pair["node_address"], (pair["address"], pair["peer_address"]))
 
 
 def live_mount_differences(mounted: Any, mounts: Any, options: Iterable[str]) -> list[str]:
@@ -77,7 +105,9 @@ class FilterModule:
             "mirror_volume": uploads.mirror_volume,
             "object_store_key": uploads.access_key,
             "object_store_settings": uploads.application_settings,
+            "filer_pair": filer_pair,
             "filer_volumes": filer_volumes,
+            "pair_obstacle": pair_obstacle,
             "local_volume_paths": local_volume_paths,
             "storage_options": storage_options,
             "volume_backups": volume_backups,

@@ -1,14 +1,21 @@
 """Filers: each volume is mounted and served, to the hosts that serve repositories and to nobody else."""
 
+import pytest
 import testinfra.host
 
 testinfra_hosts = ["ansible://filers"]
 
 
+@pytest.fixture(autouse=True)
+def skip_standby(host: testinfra.host.Host) -> None:
+    if host.run("grep ro:Secondary/ /proc/drbd").rc == 0:
+        pytest.skip("the standby of a pair serves nothing")
+
+
 def test_every_volume_is_on_its_own_disk(host: testinfra.host.Host) -> None:
     variables = host.ansible.get_variables()
     for volume in variables["volumes"]:
-        if volume.get("filer") == variables["inventory_hostname"]:
+        if variables["inventory_hostname"] in (volume.get("filer"), volume.get("peer")):
             assert host.mount_point(volume["export"]).exists, volume["id"]
             assert host.mount_point(volume["export"]).filesystem == "ext4"
 
@@ -21,7 +28,8 @@ def test_volumes_are_exported_only_to_the_applications_hosts(host: testinfra.hos
     served = [
         volume["export"]
         for volume in variables["volumes"]
-        if volume.get("filer") == variables["inventory_hostname"] and volume["state"] != "retired"
+        if variables["inventory_hostname"] in (volume.get("filer"), volume.get("peer"))
+        and volume["state"] != "retired"
     ]
     assert sorted({line.split()[0] for line in exported}) == sorted(served)
     assert len(exported) == len(served) * len(clients)

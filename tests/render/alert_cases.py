@@ -33,6 +33,10 @@ def store(name: str, value: object, host: str = "db1", **labels: str) -> Series:
     return s(f"bulkhead_object_store_{name}", value, host=host, **labels)
 
 
+def filer(host: str, **values: int) -> list[Series]:
+    return [s(f"bulkhead_filer_{name}", value, volume="volume2", host=host) for name, value in values.items()]
+
+
 def unit(name: str, value: object, host: str) -> Series:
     return s("bulkhead_unit_active", value, unit=f"{name}.service", host=host)
 
@@ -396,6 +400,9 @@ CASES = {
     "empty replica": fires("CacheReplicaUnsynced", s("bulkhead_cache_in_sync", 0, host="db2")),
     # Volumes
     "dead filer": fires("VolumeWriteFailed", s("bulkhead_volume_writable", 0, **VOLUME)),
+    "dead primary of a pair": fires("FilerNoPrimary", *filer("nfs2", serving=0, in_sync=0)),
+    "dead standby of a pair": fires("FilerNotReplicated", *filer("nfs1", serving=1, in_sync=0)),
+    "healthy pair": quiet(*filer("nfs1", serving=1, in_sync=1), *filer("nfs2", serving=0, in_sync=1)),
     "slow filer": fires("VolumeWriteSlow", s("bulkhead_volume_write_seconds", 0.3, **VOLUME)),
     "quota reached": fires(
         "VolumeFull",

@@ -61,6 +61,7 @@ def available() -> dict[str, tuple[Collect, int]]:
         "queue_limits": (queues.limits, 60),
         "queues": (queues.Queues().collect, 30),
         "volumes": (volumes.Volumes().collect, 60),
+        "filer_pair": (volumes.pair, 15),
         "backups": (backups.database, 15),
         "backup_space": (backups.space, 60),
         "volume_backups": (backups.volumes, 30),

@@ -77,6 +77,8 @@ GAUGES = {
     "cache_in_sync": "Whether it is a primary, or has the primary's data.",
     "cache_memory_bytes": "Memory that Valkey uses.",
     "cache_memory_limit_bytes": "Valkey's `maxmemory`.",
+    "filer_serving": "Whether this filer of a pair is the primary, and serves the volume.",
+    "filer_in_sync": "Whether it is connected to its peer, and both copies are current.",
     "volume_writable": "Whether the application's user can write to an active volume from this host.",
     "volume_write_seconds": "Duration of that write.",
     "volume_used_bytes": "Used space of an active volume.",

@@ -1,4 +1,4 @@
-"""Collector for volumes: a small write as the application's user, and their usage."""
+"""Collectors for volumes: a small write as the application's user, their usage, and their replication."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import re
 import subprocess
 from collections.abc import Iterator
 
+from bulkhead.node.filers import state
 from bulkhead.node.metrics.gauges import Sample, gauge
 from bulkhead.node.probing import Settings
 
@@ -19,6 +20,13 @@ rm -f "$1/$2" && [ $written = 0 ] && stat --file-system --format='%S %b %f %c %d
 """
 # dd's own time leaves out the start of the processes, which is slow on a busy host.
 OUTPUT = re.compile(r"copied, (\S+) s, .*\n([\d ]+)\n")
+
+
+def pair(settings: Settings) -> Iterator[Sample]:
+    """On a filer of a pair."""
+    own = state.read()
+    yield gauge("filer_serving", own.is_serving, volume=settings["volume"])
+    yield gauge("filer_in_sync", own.in_sync, volume=settings["volume"])
 
 
 class Volumes:

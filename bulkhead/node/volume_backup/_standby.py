@@ -1,4 +1,8 @@
-"""A second host backs up the uploads while the first is down. It has a mirror only for that long."""
+"""Volumes that two hosts back up in turn.
+
+A second host backs up the uploads while the first is down, and has a mirror only for that long. In a pair of
+filers, the primary takes the backups.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,9 @@ _CONNECT_SECONDS = 10
 
 
 def is_idle(volume: Volume) -> bool:
-    """Whether this is the standby, and the first host responds."""
+    """Whether the backups are the other host's job."""
+    if volume.paired:
+        return not volume.path.is_mount()
     if not volume.standby_for:
         return False
     try:
@@ -28,7 +34,8 @@ def is_idle(volume: Volume) -> bool:
 def take_turn(settings: Settings, volume: Volume) -> bool:
     """Returns whether the backups are this standby's job now. If not, it deletes its mirror and its state."""
     if is_idle(volume):
-        shutil.rmtree(volume.path / MEDIA, ignore_errors=True)
+        if not volume.paired:
+            shutil.rmtree(volume.path / MEDIA, ignore_errors=True)
         (state.DIRECTORY / f"{volume.id}.json").unlink(missing_ok=True)
         return False
     if not state.read(volume.id).get("stores"):

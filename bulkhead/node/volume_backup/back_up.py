@@ -40,7 +40,7 @@ def due(settings: Settings) -> bool:
     """Backs up the volumes whose daily backup is due. Returns whether all succeeded."""
     succeeded = True
     for volume in settings.volumes:
-        if volume.standby_for and not _standby.take_turn(settings, volume):
+        if (volume.standby_for or volume.paired) and not _standby.take_turn(settings, volume):
             continue
         cutoff = last_due(time.time(), settings.hour, volume.id)
         saved = state.read(volume.id)
@@ -76,7 +76,8 @@ def _missing(settings: Settings) -> list[tuple[Volume, Store]]:
     return [
         (volume, store)
         for volume in settings.volumes
-        if not volume.standby_for and (known := state.read(volume.id).get("stores"))
+        if not (volume.standby_for or _standby.is_idle(volume))
+        and (known := state.read(volume.id).get("stores"))
         for store in volume.stores
         if (store.name not in known or known[store.name].get("last")) and _lacks_repository(settings, store)
     ]

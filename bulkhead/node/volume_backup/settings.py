@@ -36,6 +36,7 @@ class Volume:
     local: bool = False  # a plain directory, not a mount point
     bucket: Bucket | None = None  # of the object store; `media` is then only its mirror
     standby_for: str = ""  # this host backs it up only while the object store at this address is down
+    paired: bool = False  # this host backs it up only while it is the primary of its pair
 
     def refresh(self) -> str:
         """Updates the mirror. Returns an error if single files failed, which must not block all backups."""
@@ -92,6 +93,7 @@ def load(file: Path = FILE) -> Settings:
             local=volume.get("local", False),
             bucket=Bucket(volume["key"]) if "key" in volume else None,
             standby_for=volume.get("standby_for", ""),
+            paired=volume.get("paired", False),
         )
         for volume in config["volumes"]
     )

@@ -1,6 +1,6 @@
 """Registers the tiers with `bulkhead status`."""
 
-from bulkhead.status.tiers import caches, every_host, monitors, object_stores
+from bulkhead.status.tiers import caches, every_host, filers, monitors, object_stores
 from bulkhead.status.tiers.app_servers import tier as app_servers
 from bulkhead.status.tiers.brokers import tier as brokers
 from bulkhead.status.tiers.databases import tier as databases
@@ -15,6 +15,7 @@ CATALOG = (
     brokers.STATUS,
     caches.STATUS,
     object_stores.STATUS,
+    filers.STATUS,
     workers.STATUS,
     every_host.STATUS,
     monitors.STATUS,

@@ -22,6 +22,13 @@ all:
     app_servers:
       hosts:
         app1: {ansible_host: 198.18.48.21, node_address_ipv6: "fd00:198:18:48::21"}
+    databases:
+      hosts:
+        db1: {ansible_host: 198.18.48.41, node_address_ipv6: "fd00:198:18:48::41"}
+    filers:
+      hosts:
+        nfs1: {ansible_host: 198.18.48.61, node_address_ipv6: "fd00:198:18:48::61"}
+        nfs2: {ansible_host: 198.18.48.62, node_address_ipv6: "fd00:198:18:48::62"}
     witnesses:
       hosts:
         app1: {}

@@ -25,7 +25,7 @@ HOSTS = {"lb1": "198.18.48.11", "lb2": "198.18.48.12", "app1": "198.18.48.21"}
 PUBLIC, PUBLIC6, INTERNAL = "198.18.48.101", "fd00:198:18:48::101", "198.18.48.103"
 CONTROLLER = "198.18.48.1"
 SSH = {22, 2200}
-LISTENING = {*SSH, 80, 443, 2222, 5432, 8001, 8002, 8003, 8080, 8090, 9100, 9998, 9999}
+LISTENING = {*SSH, 80, 443, 2049, 2222, 2379, 5432, 7788, 8001, 8002, 8003, 8080, 8090, 9100, 9998, 9999}
 PROGRAM, SAVED = "/usr/local/lib/bulkhead/firewall", "/etc/bulkhead/firewall.nft"
 TABLE = "inet bulkhead_firewall"
 VARIABLES = yaml.safe_load(
@@ -106,6 +106,15 @@ def test_hosts_reach_only_the_ports_that_they_need() -> None:
     assert reachable(HOSTS["lb2"], source="lb1") == {*SSH, 9998}
     assert reachable(HOSTS["app1"], source="lb1") == {*SSH, 8001, 8002, 8080}
     assert reachable(HOSTS["app1"], source="app1") == LISTENING
+
+
+def test_pair_of_filers_replicates_and_reaches_etcd_and_serves_its_address() -> None:
+    database, filer, address = "198.18.48.41", "198.18.48.61", "198.18.48.60"
+    on("nfs1", f"ip address replace {address}/32 dev eth0")
+    assert reachable(address, source="app1") == {*SSH, 2049}
+    assert reachable(filer, source="nfs2") == {*SSH, 7788}
+    assert reachable(database, source="nfs1") == {*SSH, 2379}
+    assert reachable(address) == reachable(filer, source="lb1") == SSH
 
 
 def test_ipv6_is_filtered_too() -> None:

@@ -10,4 +10,17 @@ nfs_server_threads: "{{ nfs_server_memory_megabytes | nfs_threads }}"
 nfs_server_lease_seconds: 10
 
 # After a start, the filer only accepts reclaims of locks for this long, or until all known clients are back.
-nfs_server_grace_seconds: 15
+# After a failover, clients need longer to reconnect.
+nfs_server_grace_seconds: "{{ 90 if nfs_server_pair else 15 }}"
+
+# Replicates the only volume to a second filer. Empty for a single filer.
+nfs_server_pair: {}
+
+# A pair's login to etcd, for keys below /filers/, and the secret with which its two hosts recognise each other.
+nfs_server_etcd_addresses: []
+nfs_server_etcd_user: filer
+nfs_server_etcd_password: ""
+nfs_server_replication_secret: ""
+
+# Has the CA that signed etcd's certificates (role pki).
+nfs_server_pki_directory: /etc/bulkhead/pki

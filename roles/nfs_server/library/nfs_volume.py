@@ -17,6 +17,7 @@ OPTIONS: dict[str, Any] = {
     "device": {"type": "path", "required": True},
     "uuid": {"type": "str", "required": True},
     "owner": {"type": "int", "required": True},  # user and group of the root directory, by number
+    "replicated": {"type": "bool", "default": False},  # the disk below DRBD: only checked
 }
 
 MEBIBYTE = 1 << 20
@@ -84,6 +85,8 @@ def has_file_system(module: AnsibleModule, device: str, uuid: str) -> bool:
     fields = signature(module, device)
     if fields.get("TYPE") == "ext4" and fields.get("UUID") == uuid:
         return True
+    if fields.get("TYPE") == "drbd":
+        raise Refused(f"{device} belongs to a pair of filers. Set the volume's `peer` and `address`")
     if fields:
         names = [name for name in ("TYPE", "PTTYPE", "LABEL", "UUID") if name in fields]
         description = ", ".join(f"{name.lower()} {fields[name]}" for name in names) or "it has a signature"
@@ -102,8 +105,20 @@ def has_file_system(module: AnsibleModule, device: str, uuid: str) -> bool:
     return False
 
 
+def _has_replica(module: AnsibleModule, device: str, uuid: str) -> bool:
+    """Whether the device belongs to DRBD. Raises Refused if it has other content."""
+    if signature(module, device).get("TYPE") == "drbd":
+        return True
+    if has_file_system(module, device, uuid):
+        raise Refused(
+            f"{device} has the volume of a single filer, which cannot become a pair. Remove `peer` and "
+            "`address`, add a new volume for the pair, and run `bulkhead volumes.evacuate`"
+        )
+    return False
+
+
 def prepare(module: AnsibleModule) -> bool:
-    """Creates the file system if it is missing. Returns whether it was missing."""
+    """Returns whether the device was empty. Creates the file system then, unless DRBD will use it."""
     parameters = module.params
     device = parameters["device"]
     try:
@@ -112,6 +127,8 @@ def prepare(module: AnsibleModule) -> bool:
         raise Refused(f"there is no device {device} ({error.strerror}): check `lsblk`") from None
     if not is_disk:
         raise Refused(f"{device} is not a block device")
+    if parameters["replicated"]:
+        return not _has_replica(module, device, parameters["uuid"])
     if has_file_system(module, device, parameters["uuid"]):
         return False
     if not module.check_mode:

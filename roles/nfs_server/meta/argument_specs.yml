@@ -7,6 +7,7 @@ argument_specs:
         with NFS 4.2 to the listed hosts, with root squashed.
       - Changed exports need no restart (C(exportfs -ra)). Changed settings restart the server, one filer at a time.
         Clients wait and then continue.
+      - In a pair, DRBD replicates the device. The service C(filer-watch) mounts and exports it on the primary.
     options:
       nfs_server_volumes:
         type: list
@@ -71,5 +72,48 @@ argument_specs:
         description: A client that is unresponsive for this long can lose its locks. At least 10.
       nfs_server_grace_seconds:
         type: int
-        default: 15
+        default: "{{ 90 if nfs_server_pair else 15 }}"
         description: Time for clients to reclaim their locks after a start. At least the lease time.
+      nfs_server_pair:
+        type: dict
+        default: {}
+        description: Replicates the only volume to a second filer. Empty for a single filer.
+        options:
+          address:
+            type: str
+            description: The virtual IP that clients mount.
+          node_address:
+            type: str
+            description: Internal address of this host.
+          peer:
+            type: str
+            description: Name of the other filer in the inventory.
+          peer_address:
+            type: str
+            description: Its internal address.
+          is_first:
+            type: bool
+            description: Whether this host starts as the primary.
+      nfs_server_etcd_addresses:
+        type: list
+        elements: str
+        default: []
+        description: Addresses of etcd's members, which arbitrate between the filers of a pair.
+      nfs_server_etcd_user:
+        type: str
+        default: filer
+        description: User in etcd, with access to the prefix C(/filers/).
+      nfs_server_etcd_password:
+        type: str
+        default: ""
+        no_log: true
+        description: Its password.
+      nfs_server_replication_secret:
+        type: str
+        default: ""
+        no_log: true
+        description: Authenticates the filers of a pair to each other. Up to 63 letters and digits.
+      nfs_server_pki_directory:
+        type: str
+        default: /etc/bulkhead/pki
+        description: Directory of the CA that signed etcd's certificates.

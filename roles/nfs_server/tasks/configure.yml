@@ -12,7 +12,8 @@
       - path: "{{ __nfs_server_masked }}"
         content: ""
         mode: "0644"
-      - "{{ nfs_server_volumes | volume_units('volume.mount.j2') }}"
+      # In a pair, the UUID could lead to the disk below DRBD.
+      - "{{ [] if nfs_server_pair else nfs_server_volumes | volume_units('volume.mount.j2') }}"
       - path: /etc/systemd/system/nfs-server.service.d/bulkhead.conf
         template: nfs-server.conf.j2
         mode: "0644"

@@ -16,3 +16,23 @@
          if nfs_server_lease_seconds < 10
          else 'nfs_server_grace_seconds (' ~ nfs_server_grace_seconds ~ ') must be at least nfs_server_lease_seconds ('
          ~ nfs_server_lease_seconds ~ '). Otherwise clients cannot reclaim their locks in time.' }}
+
+- name: Check that the pair's address can move
+  when: nfs_server_pair | length > 0
+  block:
+    - name: Read the interface of the internal address
+      ansible.builtin.command:
+        argv: [ip, -json, address, show, to, "{{ nfs_server_pair.node_address }}"]
+      register: __nfs_server_links
+      changed_when: false
+      check_mode: false
+
+    - name: Check that both filers and the address are on one link with ARP
+      ansible.builtin.assert:
+        that: __nfs_server_obstacle == ''
+        quiet: true
+        fail_msg: >-
+          {{ inventory_hostname }}: the address {{ nfs_server_pair.address }} cannot move between the filers, because
+          {{ __nfs_server_obstacle }}. Connect both to one Ethernet segment or VLAN, or use a single filer.
+      vars:
+        __nfs_server_obstacle: "{{ __nfs_server_links.stdout | from_json | pair_obstacle(nfs_server_pair) }}"

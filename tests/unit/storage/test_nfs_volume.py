@@ -140,3 +140,10 @@ def test_a_large_disk_gets_as_many_inodes_as_ext4_can_have(
     inodes = re.search(r"and (\d+) inodes", result.stdout)
     assert inodes
     assert int(inodes[1]) > 2**31 - 2**20
+
+
+def test_volume_of_a_single_filer_is_not_overwritten_by_a_pair(nfs_volume: Any, disk: Path) -> None:
+    assert nfs_volume._has_replica(Module, str(disk), UUID) is False
+    subprocess.run(["/sbin/mkfs.ext4", "-q", "-U", UUID, disk], check=True)
+    with pytest.raises(nfs_volume.Refused, match=r"volumes\.evacuate"):
+        nfs_volume._has_replica(Module, str(disk), UUID)

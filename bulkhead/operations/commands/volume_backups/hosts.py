@@ -13,6 +13,7 @@ from bulkhead.cluster.connections import Connections, ssh_command
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import NOT_INSTALLED, Program, last_line
 from bulkhead.cluster.waiting import retry_until
+from bulkhead.config.filers import pairs_of
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, HostError, RefusedError, SettingsError
@@ -25,6 +26,7 @@ START_SECONDS = 60.0
 # A host that is unreachable for this long counts as lost. Its work continues without the controller.
 PATIENCE_SECONDS = 120.0
 POLL_SECONDS = 2.0
+_IS_PRIMARY = "grep --quiet 'ro:Primary/.* r' /proc/drbd"  # and not frozen
 
 
 @dataclass(frozen=True)
@@ -87,8 +89,10 @@ class RealVolumeHosts(Remote):
         super().__init__(inventory, connections, actions)
         usual, standbys = (volume_backups.hosts(inventory, down) for down in ((), inventory.everyone))
         replaceable = {name for id, name in usual.items() if standbys[id] != name}
+        pairs = pairs_of(inventory.cluster.variables.get("volumes"))
         outcomes = connections.map_hosts(
-            [inventory.host(name) for name in replaceable], lambda host: connections.run(host, "true")
+            [inventory.host(name) for name in replaceable],
+            lambda host: connections.run(host, _IS_PRIMARY if host.name in pairs else "true"),
         )
         down = [name for name, outcome in outcomes.items() if isinstance(outcome, Error)]
         self.hosts: Mapping[str, str] = volume_backups.hosts(inventory, down)

@@ -10,7 +10,9 @@ __metrics_collectors:
   units:
     services: >-
       {{ groups | tier_values('units', inventory_hostname)
-         | reject('in', [] if cluster_vips else __metrics_vip_units) | list
+         | reject('in', [] if cluster_vips else __metrics_vip_units)
+         | reject('in', ['nfs-server.service'] if __metrics_is_paired else []) | list
+         + (['filer-watch.service', 'filer-drbd.service'] if __metrics_is_paired else [])
          + query('per_application', '__metrics_own_units')[1:] | flatten
          + (['bulkhead-firewall.service'] if firewall_enabled | default(false) | bool else [])
          + (['bulkhead-disk.service'] if base_disk_budget | default(false) else [])
@@ -30,6 +32,7 @@ __metrics_collectors:
   logins: "{{ __metrics_logins if __metrics_runs_code else none }}"
   tasks: "{{ {'group': application.name} if __metrics_is_worker else none }}"
   volumes: "{{ __metrics_volumes if __metrics_runs_code and __metrics_volumes.volumes else none }}"
+  filer_pair: "{{ {'volume': nfs_server_volumes[0].id} if __metrics_is_paired else none }}"
   database_space: "{{ {} if __metrics_is_database else none }}"
   disk_budget: "{{ {} if base_disk_budget | default(false) else none }}"
   operations: "{{ __metrics_operations if __metrics_is_database else none }}"
@@ -59,6 +62,7 @@ __metrics_own_units: >-
      + ['bulkhead-metrics' ~ application_suffix ~ '.service'] }}
 __metrics_is_database: "{{ inventory_hostname in groups | tier_hosts(group='databases') }}"
 __metrics_is_broker: "{{ inventory_hostname in groups | tier_hosts(group='brokers') }}"
+__metrics_is_paired: "{{ nfs_server_pair | default({}) | length > 0 }}"
 __metrics_is_worker: "{{ inventory_hostname in groups | tier_hosts(group='workers') }}"
 __metrics_runs_code: "{{ inventory_hostname in groups | tier_hosts(runs_application=true) }}"
 # A deploy skips workers that have nothing to run.
@@ -94,7 +98,9 @@ __metrics_operations:
   password: "{{ metrics_etcd_user.password }}"
 __metrics_volume_backups:
   volumes: "{{ volume_backups_volumes | map(attribute='id') | list }}"
-  standby: "{{ volume_backups_volumes | selectattr('standby_for', 'defined') | map(attribute='id') | list }}"
+  standby: >-
+    {{ volume_backups_volumes | selectattr('paired' if __metrics_is_paired else 'standby_for', 'defined')
+       | map(attribute='id') | list }}
   repositories: "{{ volume_backup_stores | map(attribute='name') | list }}"
 __metrics_queue_limits: "{{ application | queues | items2dict(key_name='name', value_name='time_limit_seconds') }}"
 __metrics_queues:

@@ -1,8 +1,32 @@
 ---
-# Volumes, as the hosts of the application see them.
+# Volumes, as their filers and the hosts of the application see them.
 groups:
   - name: bulkhead-volumes
     rules:
+      - alert: FilerNoPrimary
+        expr: bulkhead_filer_serving == 0 unless on (environment, volume) bulkhead_filer_serving == 1
+        for: 45s
+        labels: {severity: critical, code: filer_no_primary}
+        annotations:
+          summary: No filer serves {{ $labels.volume }}
+          command: bulkhead --environment {{ $labels.environment }} filers.failover {{ $labels.host }}
+          description: >-
+            Neither filer of a pair serves its volume, so requests that use it wait. The command makes the remaining
+            filer the primary, and refuses if its copy is stale.
+          runbook_url: docs/alerts.md#filernoprimary
+
+      - alert: FilerNotReplicated
+        expr: bulkhead_filer_in_sync == 0 and bulkhead_filer_serving == 1
+        for: 5m
+        labels: {severity: warning, code: filer_not_replicated, operations: suppress}
+        annotations:
+          summary: "{{ $labels.volume }} has only one current copy"
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            A filer of a pair is disconnected, is resynchronizing, or has lost its disk. A second failure would stop the
+            volume.
+          runbook_url: docs/alerts.md#filernotreplicated
+
       - alert: VolumeWriteFailed
         expr: bulkhead_volume_writable == 0
         for: 90s
