@@ -103,9 +103,9 @@ class Writer:
 
 
 @contextmanager
-def writing(node: Node, program: str, *words: str) -> Iterator[Writer]:
+def writing(node: Node, program: str, *words: str, crashes: int = 0) -> Iterator[Writer]:
     """Runs a writer on the directory in its last argument. After it stops, its acknowledged writes match the
-    volume's content. It exits by itself only on an error.
+    volume's content. It exits by itself only on an error. Each of the filer's `crashes` may fail one write.
     """
     node.copy(Path(__file__).parent / program, f"/usr/local/bin/{program}")
     writer = Writer(node, program, *words)
@@ -122,7 +122,8 @@ def writing(node: Node, program: str, *words: str) -> Iterator[Writer]:
         assert writer.host.run(f"systemctl is-active {writer.unit}").rc == 0, "the writer got an error"
         if failed := writer.host.run(f"cat {writer.log}.failed").stdout.split():
             lost_files = re.findall(READ_ONLY_FILE_LOST, writer.host.check_output("dmesg"))
-            assert len(failed) <= len(lost_files), f"pushes failed for an unknown reason: {failed}"
+            allowed = crashes + (len(lost_files) if "git" in words else 0)
+            assert len(failed) <= allowed, f"writes failed for an unknown reason: {failed}"
     finally:
         writer.host.run(f"systemctl stop {writer.unit}")
 

@@ -17,6 +17,9 @@ class Claim:
     primary: str  # the only host that may serve, and continue without its peer
     stale: str = ""  # the host that may lack acknowledged writes
 
+    def __str__(self) -> str:
+        return f"{self.primary} as the primary" + (f", and {self.stale} as stale" if self.stale else "")
+
 
 @dataclass(frozen=True)
 class Member:

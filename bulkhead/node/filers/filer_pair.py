@@ -24,6 +24,7 @@ from bulkhead.node.filers import serving, state
 from bulkhead.node.filers.claim import Claim, Member, StaleError
 from bulkhead.node.filers.state import INCONSISTENT, PRIMARY, FilerState
 from bulkhead.node.lease import Members, put, unchanged
+from bulkhead.node.processes import capture
 
 _ROUND_SECONDS = 1.0
 _RETRY_SECONDS = 0.2
@@ -81,7 +82,7 @@ class _Watch:
     def _round(self) -> None:
         try:
             claim = self._revise()
-            self._log("claim", f"etcd has {claim}")
+            self._log("claim", f"etcd has {claim or 'no claim'}")
         except _UNAVAILABLE as error:
             claim = None
             self._log(
@@ -133,11 +134,11 @@ class _Watch:
     def _stand_down(self, own: FilerState) -> None:
         self._log("step", f"{self._member.peer} has claimed the volume: becoming the standby")
         try:
-            self._server.drop_address()
             if own.is_suspended:
                 raise Refusal("writes are frozen")
             self._server.stop()
         except Refusal as error:
+            self._server.drop_address()
             self._log("step", f"<2>{error}: rebooting, to discard writes that were never acknowledged")
             serving.reboot()
 
@@ -162,6 +163,8 @@ def _fence(store: _Store, member: Member) -> int:
 
 
 def _take_over(store: _Store, member: Member, *, dry_run: bool, accept_data_loss: bool) -> None:
+    if capture(["systemctl", "is-active", "filer-watch.service"]).returncode:
+        raise Refusal("its filer-watch.service is not running")
     deadline, problem = time.monotonic() + _ETCD_SECONDS, "the claim keeps changing"
     while time.monotonic() < deadline:
         try:

@@ -50,10 +50,6 @@ def reboot() -> None:
     ctypes.CDLL(None).reboot(_RB_AUTOBOOT)
 
 
-def _is_mounted(path: Path) -> bool:
-    return f" {path} " in Path("/proc/self/mounts").read_text()
-
-
 class Server:
     def __init__(self, settings: dict[str, Any]) -> None:
         self._settings = settings
@@ -62,9 +58,9 @@ class Server:
 
     def start(self) -> None:
         """Continues wherever an earlier call has stopped. The address comes last, when NFS responds."""
-        if not _is_mounted(ROOT):
+        if not state.is_mounted(ROOT):
             self._mount()
-        if not _is_mounted(self._export):
+        if not state.is_mounted(self._export):
             self._export.parent.mkdir(parents=True, exist_ok=True)
             self._export.mkdir(mode=0, exist_ok=True)
             run("mount", "--bind", ROOT / "volume", self._export)
@@ -74,6 +70,8 @@ class Server:
         Path(f"/proc/sys/net/ipv4/conf/{interface}/arp_announce").write_text("2")
         run("ip", "address", "replace", f"{self._address}/32", "dev", interface)
         self.announce()
+        # Its timer would show the volume without backups for some minutes.
+        capture(["systemctl", "start", "--no-block", "volume-backup@due.service"])
 
     def _mount(self) -> None:
         uuid = capture(["blkid", "--probe", "--match-tag=UUID", "--output=value", DEVICE]).stdout.strip()
@@ -89,22 +87,24 @@ class Server:
             (ROOT / "new").rename(ROOT / "volume")
 
     def stop(self) -> None:
-        """Makes this host a standby. Without the address, clients wait instead of getting errors."""
+        """Makes this host a standby. NFS stops while its last replies can still reach the clients: a client
+        would repeat a rename without one, and get an error."""
+        run("systemctl", "stop", *_NFS_UNITS)
         self.drop_address()
-        run("systemctl", "stop", *_NFS_UNITS, _BACKUP_UNITS)
+        run("systemctl", "stop", _BACKUP_UNITS)
         run("systemctl", "reset-failed", _BACKUP_UNITS)
-        for path in filter(_is_mounted, (self._export, ROOT)):
-            self._unmount(path)
+        if state.is_mounted(ROOT):
+            self._unmount()
         with contextlib.suppress(OSError):
             self._export.rmdir()  # `status` would report the root disk as the volume
         run("drbdsetup", "secondary", "0")
 
-    def _unmount(self, path: Path) -> None:
+    def _unmount(self) -> None:
         try:
-            run("umount", path)
-        except Refusal:  # somebody's shell, for example
-            run("fuser", "--kill", "--mount", "--ismountpoint", path, check=False)
-            run("timeout", "10", "sh", "-c", 'until umount "$0"; do sleep 0.2; done', path)
+            run("umount", "--all-targets", DEVICE)
+        except Refusal:  # somebody's shell, for example, which needs a moment to exit
+            run("fuser", "--kill", "--mount", DEVICE, check=False)
+            run("timeout", "10", "sh", "-c", f"until umount --all-targets {DEVICE}; do sleep 0.2; done")
 
     def drop_address(self) -> None:
         capture(["ip", "-4", "address", "flush", "to", f"{self._address}/32"], check=True)

@@ -64,13 +64,18 @@ def parse(text: str) -> FilerState:
 
 def read() -> FilerState:
     """Never touches the volume, which may be frozen."""
-    address = re.escape(json.loads(SETTINGS.read_text())["address"])
+    settings = json.loads(SETTINGS.read_text())
+    address = re.escape(settings["address"])
     return replace(
         parse(_text("/proc/drbd")),
         has_address=bool(re.search(rf"-- {address}\s+/32 host LOCAL", _text("/proc/net/fib_trie"))),
-        runs_nfs=_text("/proc/fs/nfsd/threads").strip() not in ("", "0"),
+        runs_nfs=_text("/proc/fs/nfsd/threads").strip() not in ("", "0") and is_mounted(settings["export"]),
         in_grace=_text("/proc/fs/nfsd/v4_end_grace").strip() == "N",
     )
+
+
+def is_mounted(path: str | Path) -> bool:
+    return f" {Path(path)} " in _text("/proc/self/mounts")
 
 
 def _text(path: str) -> str:

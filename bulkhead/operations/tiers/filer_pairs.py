@@ -68,7 +68,7 @@ class Pairs(Remote):
         )
         if not own.is_serving:
             raise FailedError(f"{host} does not serve {pair.volume} after {_SERVE_SECONDS:g} s.", hint=hint)
-        say(f"{host} has {pair.address}; waiting for the clients to reclaim their locks")
+        say("waiting for the clients to reclaim their locks")
         own = poll_until(
             state, lambda own: not own.in_grace, seconds=_GRACE_SECONDS, poll_seconds=_POLL_SECONDS
         )

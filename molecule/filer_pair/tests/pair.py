@@ -76,7 +76,7 @@ class Pair:
                 node.boot() if kind == "kill" else node.podman("unpause")
 
     @contextmanager
-    def clients(self, title: str) -> Iterator["Clients"]:
+    def clients(self, title: str, *, crashes: int = 0) -> Iterator["Clients"]:
         """Git and Mercurial push, and a lock is held. Afterwards no acknowledged write is missing."""
         name = secrets.token_hex(4)
         with ExitStack() as stack:
@@ -87,7 +87,9 @@ class Pair:
                 "lock": ("hold-lock",),
             }
             writers = {
-                kind: stack.enter_context(writing(CLIENT, *program, f"{MOUNT}/{name}-{kind}"))
+                kind: stack.enter_context(
+                    writing(CLIENT, *program, f"{MOUNT}/{name}-{kind}", crashes=crashes)
+                )
                 for kind, program in programs.items()
             }
             clients = Clients(writers)
@@ -100,7 +102,7 @@ class Pair:
         }
         files = no_file_lost(writers["files"], self.primary, f"{EXPORT}/{name}-files")
         no_file_lost(writers["lock"], self.primary, f"{EXPORT}/{name}-lock")
-        repeated = len(CLIENT.host.check_output(f"cat {writers['git'].log}.failed").split())
+        repeated = len(CLIENT.host.check_output("cat /var/tmp/*.failed").split())
         print(
             f"\n{title}: longest pause {clients.pause():.1f} s; {pushes}, {repeated} repeated, {files} files"
         )

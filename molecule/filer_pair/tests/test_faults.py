@@ -46,7 +46,7 @@ def test_primary_continues_without_its_standby(pair: Pair, fault: str) -> None:
 @pytest.mark.parametrize("fault", FAULTS)
 def test_standby_takes_over_from_a_failed_primary(pair: Pair, fault: str) -> None:
     old, new = pair.primary, pair.standby
-    with pair.clients(f"{fault} of the primary") as clients, pair.fault(fault, old):
+    with pair.clients(f"{fault} of the primary", crashes=1) as clients, pair.fault(fault, old):
         wait_until(lambda: pair.state(new)["peer_role"] == "Unknown", 60, "the standby has lost its peer")
         hints = {finding["code"]: finding["hint"] for finding in status()["findings"]}
         assert hints["filer_no_primary"] == f"bulkhead filers.failover {new.name}"
@@ -63,7 +63,7 @@ def test_standby_takes_over_from_a_failed_primary(pair: Pair, fault: str) -> Non
 
 def test_primary_without_peer_and_etcd_stays_frozen(pair: Pair) -> None:
     primary = pair.primary
-    with pair.clients("partition without a failover") as clients:
+    with pair.clients("partition without a failover", crashes=1) as clients:
         with cut_off(primary, ETCD):
             clients.go_on()  # etcd alone is not needed
             with cut_off(primary, pair.standby.address):
@@ -77,7 +77,7 @@ def test_primary_without_peer_and_etcd_stays_frozen(pair: Pair) -> None:
 
 def test_stale_copy_is_refused(pair: Pair) -> None:
     primary, standby = pair.primary, pair.standby
-    with pair.clients("standby, then primary") as clients:
+    with pair.clients("standby, then primary", crashes=1) as clients:
         standby.podman("kill")
         wait_until(lambda: pair.state(primary)["peer_disk"] == "Outdated", 60, "the primary runs alone")
         clients.go_on()
@@ -96,7 +96,7 @@ def test_stale_copy_is_refused(pair: Pair) -> None:
 
 def test_pair_returns_by_itself_after_a_power_failure(pair: Pair) -> None:
     primary = pair.primary
-    with pair.clients("power failure"):
+    with pair.clients("power failure", crashes=1):
         for node in pair.nodes:
             node.podman("kill")
         for node in pair.nodes:
@@ -104,7 +104,7 @@ def test_pair_returns_by_itself_after_a_power_failure(pair: Pair) -> None:
     assert pair.primary is primary
 
 
-def test_primary_without_its_disk_serves_from_the_peer(pair: Pair) -> None:
+def test_primary_serves_without_its_disk_until_that_is_replaced(pair: Pair) -> None:
     old = pair.primary
     with pair.clients("disk failure of the primary") as clients:
         on(old.name, "drbdsetup detach --force 0")
@@ -113,7 +113,12 @@ def test_primary_without_its_disk_serves_from_the_peer(pair: Pair) -> None:
         pair.fail_over()
         clients.go_on()
         bulkhead("filers.failover", old.name, "--yes", exit_code=REFUSED)
-        on(old.name, "systemctl restart filer-drbd")
+        # A new disk: nothing at its start, and no metadata at its end.
+        zeros = "dd if=/dev/zero of=/dev/ubdb bs=1M conv=fsync"
+        on(old.name, f"{zeros} count=16 && {zeros} seek=1023 count=1")
+        old.podman("stop")
+        old.boot()
+        bulkhead("converge", "filers")
 
 
 def test_copies_are_identical_after_the_faults(pair: Pair) -> None:

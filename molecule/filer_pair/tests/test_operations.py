@@ -43,7 +43,7 @@ def test_converge_after_a_failover_changes_nothing(pair: Pair) -> None:
     if pair.primary.name == "nfs1":
         pair.fail_over()
     assert " 0 changed" in bulkhead("converge", "filers")
-    roles = {row["name"]: row["role"] for row in healthy_status()["filers"]}
+    roles = {row["name"]: row["role"] for row in healthy_status("monitor_no_receiver")["filers"]}
     assert roles == {"nfs1": "standby", "nfs2": "primary"}
 
 
@@ -81,7 +81,7 @@ def test_backups_follow_the_primary_and_recover_restores_both_filers(pair: Pair)
     CLIENT.boot()
     bulkhead("recover", "--yes")
     assert on(CLIENT.name, f"{AS_THE_APPLICATION} cat {MOUNT}/first {MOUNT}/second").split() == ["app1"] * 2
-    healthy_status()
+    healthy_status("monitor_no_receiver")
 
 
 def test_stale_copy_serves_if_the_operator_accepts_the_loss(pair: Pair) -> None:

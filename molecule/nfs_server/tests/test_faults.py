@@ -41,9 +41,9 @@ def test_push_from_one_client_is_visible_on_another_at_once(
 def test_filer_freeze_restart_and_crash_lose_no_write(client: Node, other_client: Node, filer: Node) -> None:
     """Two clients wait and then continue. Neither loses a file or a push."""
     with (
-        writing(client, "number-files", f"{VOLUME}/numbers") as numbers,
-        writing(client, "push-commits", "hg", f"{VOLUME}/hg") as hg,
-        writing(other_client, "push-commits", "git", f"{VOLUME}/git") as git,
+        writing(client, "number-files", f"{VOLUME}/numbers", crashes=1) as numbers,
+        writing(client, "push-commits", "hg", f"{VOLUME}/hg", crashes=1) as hg,
+        writing(other_client, "push-commits", "git", f"{VOLUME}/git", crashes=1) as git,
     ):
         writers = (numbers, hg, git)
 

@@ -33,8 +33,8 @@
         notify: Adjust DRBD
   register: __nfs_server_pair_files
 
-- name: Skip the services in a dry run, in which their units may not exist
-  when: not ansible_check_mode
+- name: Start the services, except in a dry run that has not written their units
+  when: not (ansible_check_mode and '/etc/systemd/system/filer-watch.service' in __nfs_server_pair_files.changed_paths)
   block:
     - name: Write DRBD's metadata to an empty device
       ansible.builtin.command:
@@ -64,6 +64,7 @@
         argv: ["{{ __nfs_server_program }}", status]
       register: __nfs_server_state
       changed_when: false
+      check_mode: false
 
 - name: Apply changes
   ansible.builtin.meta: flush_handlers

@@ -16,7 +16,8 @@ __nfs_server_bare: "{{ ansible_check_mode and __nfs_server_install is changed }}
 # A standby has no NFS server, and reads the settings when it starts one.
 __nfs_server_was_running: >-
   {{ not __nfs_server_bare and __nfs_server_start is not changed
-     and (not nfs_server_pair or (__nfs_server_state.stdout | default('{}', true) | from_json).runs_nfs | default(false)) }}
+     and (not nfs_server_pair
+          or (__nfs_server_state.stdout | default('{}', true) | from_json).runs_nfs | default(false)) }}
 
 __nfs_server_program: /usr/local/lib/bulkhead/filer-pair
 __nfs_server_root: /srv/filer-pair

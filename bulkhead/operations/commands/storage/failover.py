@@ -36,7 +36,7 @@ def operate(
             return
         pairs.claim(pair, new, dry_run=True, accept_data_loss=accept_data_loss)
         operation.say(
-            f"{new} takes over {pair.volume} from {old}{'' if old in states else ', which is down'}."
+            f"{new} takes over {pair.volume} from {old}{'' if old in states else ', which does not respond'}."
         )
         operation.say("Clients keep their mounts and locks, and wait until it serves.")
         if accept_data_loss:
@@ -57,9 +57,9 @@ def operate(
                     hint="Check which host is the primary: bulkhead status",
                 ) from None
     operation.say(f"{new} serves {pair.volume} ({time.monotonic() - started:.0f} s).")
-    if old not in states:
+    if not states[new].is_connected:
         operation.say(
-            f"It has the only current copy until {old} is back. If it is lost: bulkhead host.replace {old}"
+            f"It has the only current copy until {old} is back. If {old} is lost: bulkhead host.replace {old}"
         )
 
 
