@@ -27,7 +27,7 @@ all:
         nfs3: {ansible_host: 198.18.61.63}
       vars:
         lab_kernel: own
-        lab_disks: [ubdb=1024]
+        lab_disks: [ubdb=512]
         node_memory_megabytes: 512
   vars:
     lab_name: bulkhead-filer_pair

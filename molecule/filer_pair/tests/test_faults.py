@@ -115,7 +115,7 @@ def test_primary_serves_without_its_disk_until_that_is_replaced(pair: Pair) -> N
         bulkhead("filers.failover", old.name, "--yes", exit_code=REFUSED)
         # A new disk: nothing at its start, and no metadata at its end.
         zeros = "dd if=/dev/zero of=/dev/ubdb bs=1M conv=fsync"
-        on(old.name, f"{zeros} count=16 && {zeros} seek=1023 count=1")
+        on(old.name, f"{zeros} count=16 && {zeros} seek=511 count=1")
         old.podman("stop")
         old.boot()
         bulkhead("converge", "filers")

@@ -18,7 +18,7 @@ REFUSED = RefusedError.exit_code
 
 
 def write(name: str) -> None:
-    on(CLIENT.name, f"{AS_THE_APPLICATION} dd if=/etc/hostname of={MOUNT}/{name} conv=fsync")
+    on(CLIENT.name, f"echo {name} | {AS_THE_APPLICATION} dd of={MOUNT}/{name} conv=fsync")
 
 
 def test_repositories_move_to_the_pair_and_survive_a_failover(
@@ -80,7 +80,10 @@ def test_backups_follow_the_primary_and_recover_restores_both_filers(pair: Pair)
     CLIENT.podman("kill")  # its mount is of the lost file system
     CLIENT.boot()
     bulkhead("recover", "--yes")
-    assert on(CLIENT.name, f"{AS_THE_APPLICATION} cat {MOUNT}/first {MOUNT}/second").split() == ["app1"] * 2
+    assert on(CLIENT.name, f"{AS_THE_APPLICATION} cat {MOUNT}/first {MOUNT}/second").split() == [
+        "first",
+        "second",
+    ]
     healthy_status("monitor_no_receiver")
 
 
@@ -95,4 +98,6 @@ def test_stale_copy_serves_if_the_operator_accepts_the_loss(pair: Pair) -> None:
         assert "given-up" not in on(stale.name, f"ls {EXPORT}")
     wait_until(lambda: pair.state(lost).get("role") == "Secondary", RECOVERY_SECONDS, "DRBD is up")
     assert not pair.state(lost)["is_serving"]
-    on(lost.name, "until drbdadm invalidate volume2; do sleep 1; done")
+    # As in docs/storage.md.
+    discard = "drbdadm disconnect volume2; drbdadm connect --discard-my-data volume2"
+    on(lost.name, f"systemctl stop filer-watch; {discard}; systemctl start filer-watch")

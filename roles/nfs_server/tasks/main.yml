@@ -16,9 +16,5 @@
   when: not nfs_server_pair
 
 - name: Pair
-  ansible.builtin.include_tasks: pair.yml
+  ansible.builtin.import_tasks: pair.yml
   when: nfs_server_pair | length > 0
-
-# Clients are configured later in the same run and need the exports.
-- name: Apply changes before clients mount the volumes
-  ansible.builtin.meta: flush_handlers

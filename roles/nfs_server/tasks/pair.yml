@@ -66,7 +66,7 @@
       changed_when: false
       check_mode: false
 
-- name: Apply changes
+- name: Apply changes before clients mount the volume
   ansible.builtin.meta: flush_handlers
 
 - name: Bring the volume into service

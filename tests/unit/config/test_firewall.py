@@ -82,7 +82,7 @@ def test_host_without_a_tier_has_ssh_and_metrics() -> None:
 
 
 def test_port_without_clients_is_closed() -> None:
-    assert [rule.ports for rule in rules_of("nfs1", {"filers": ["nfs1"]})] == [("2200",)]
+    assert [rule.ports for rule in rules_of("builder1", {"builders": ["builder1"]})] == [("2200",)]
 
 
 def test_variables_override_ports() -> None:

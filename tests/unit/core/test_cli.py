@@ -42,7 +42,7 @@ def test_command_names() -> None:
         "logs", "alerts.test", "silence",
         "dead-letters.show", "dead-letters.retry", "dead-letters.discard",
         "repos.move", "volumes.show", "volumes.evacuate", "volumes.confirm",
-        "volumes.backup", "volumes.restore", "volumes.drill", "dashboard",
+        "volumes.backup", "volumes.restore", "volumes.drill", "dashboard", "filers.failover",
     }  # fmt: skip
 
 

@@ -8,7 +8,6 @@ from functools import partial
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.filers import Pair, pairs_of
-from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, RefusedError, SettingsError
 from bulkhead.node.filers.state import FilerState
 from bulkhead.operations.skeleton.operation import Operation
@@ -74,7 +73,7 @@ def _selected(pairs: Mapping[str, Pair], host: str | None) -> Pair:
     if host is None or host not in pairs:
         raise SettingsError(
             f"{host!r} is not in a pair of filers." if host else "There are several pairs of filers.",
-            hint=f"Name the filer that takes over: {listed(pairs)}.",
+            hint=f"Name the filer that takes over: {' or '.join(pairs)}.",
         )
     return pairs[host]
 
