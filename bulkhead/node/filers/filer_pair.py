@@ -70,14 +70,16 @@ class _Watch:
         while True:
             try:
                 self._round()
+                self._logged.pop("error", None)
             except (Refusal, subprocess.SubprocessError, *_UNAVAILABLE) as error:
                 self._log("error", f"<3>{error}")
             time.sleep(_ROUND_SECONDS)  # the polling interval
 
-    def _log(self, subject: str, line: str) -> None:
+    def _log(self, subject: str, line: str, detail: str = "") -> None:
+        """Only if the line differs from the last one on its subject."""
         if self._logged.get(subject) != line:
             self._logged[subject] = line
-            print(line, file=sys.stderr, flush=True)
+            print(line + detail, file=sys.stderr, flush=True)
 
     def _round(self) -> None:
         try:
@@ -85,9 +87,7 @@ class _Watch:
             self._log("claim", f"etcd has {claim or 'no claim'}")
         except _UNAVAILABLE as error:
             claim = None
-            self._log(
-                "claim", "<4>etcd is unavailable" if isinstance(error, OSError) else f"<3>etcd: {error}"
-            )
+            self._log("claim", "<4>cannot use etcd", f": {error}")
         own, now = state.read(), time.monotonic()
         if not own.is_suspended:
             self._thawed = now

@@ -1,10 +1,11 @@
 """A pair with the other operations."""
 
 import json
+import re
 
 from pair import CLIENT, EXPORT, MOUNT, RECOVERY_SECONDS, Pair
 
-from bulkhead.errors import RefusedError
+from bulkhead.errors import FailedError, RefusedError
 from tests.abandoned import wait_for_progress
 from tests.forge import Forge, Person
 from tests.lab_operator import INVENTORY, bulkhead, create_machines, destroy, healthy_status, on, status
@@ -45,6 +46,17 @@ def test_converge_after_a_failover_changes_nothing(pair: Pair) -> None:
     assert " 0 changed" in bulkhead("converge", "filers")
     roles = {row["name"]: row["role"] for row in healthy_status("monitor_no_receiver")["filers"]}
     assert roles == {"nfs1": "standby", "nfs2": "primary"}
+
+
+def test_pair_that_the_inventory_lacks_is_left_alone(pair: Pair) -> None:
+    volumes = INVENTORY / "group_vars/all/volumes.yml"
+    described = volumes.read_text()
+    volumes.write_text(re.sub(r" +(peer|address): .*\n", "", described))
+    try:
+        assert "is in a pair" in bulkhead("converge", "filers", exit_code=FailedError.exit_code)
+    finally:
+        volumes.write_text(described)
+    write("still-exported")
 
 
 def test_patch_reboots_both_filers_in_turn(pair: Pair) -> None:

@@ -17,6 +17,9 @@
       - path: /etc/systemd/system/nfs-server.service.d/bulkhead.conf
         template: nfs-server.conf.j2
         mode: "0644"
+      - path: /etc/systemd/system/nfsdcld.service.d/bulkhead.conf
+        absent: true
+        when: "{{ not nfs_server_pair }}"
       - path: /etc/exports.d/bulkhead.exports
         template: exports.j2
         mode: "0644"

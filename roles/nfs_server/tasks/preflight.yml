@@ -36,3 +36,21 @@
           {{ __nfs_server_obstacle }}. Connect both to one Ethernet segment or VLAN, or use a single filer.
       vars:
         __nfs_server_obstacle: "{{ __nfs_server_links.stdout | from_json | pair_obstacle(nfs_server_pair) }}"
+
+# As a single filer without volumes, the primary would stop exporting.
+- name: Check that the host is not in a pair that the inventory lacks
+  when: not nfs_server_pair
+  block:
+    - name: Look for the service of a pair
+      ansible.builtin.stat:
+        path: /etc/systemd/system/multi-user.target.wants/filer-drbd.service
+        get_checksum: false
+      register: __nfs_server_former_pair
+
+    - name: Refuse a filer that still replicates
+      ansible.builtin.assert:
+        that: not __nfs_server_former_pair.stat.exists
+        quiet: true
+        fail_msg: >-
+          {{ inventory_hostname }} is in a pair of filers, but no volume has it as `filer` or `peer` with an `address`.
+          Restore the volume in the inventory. If it is retired, run `bulkhead host.remove {{ inventory_hostname }}`.
