@@ -111,7 +111,7 @@ def test_hosts_reach_only_the_ports_that_they_need() -> None:
 def test_pair_of_filers_replicates_and_reaches_etcd_and_serves_its_address() -> None:
     database, filer, address = "198.18.48.41", "198.18.48.61", "198.18.48.60"
     on("nfs1", f"ip address replace {address}/32 dev eth0")
-    assert reachable(address, source="app1") == {*SSH, 2049}
+    assert reachable(address, source="app1") == {*SSH, 2049, 8090}
     assert reachable(filer, source="nfs2") == {*SSH, 7788}
     assert reachable(database, source="nfs1") == {*SSH, 2379}
     assert reachable(address) == reachable(filer, source="lb1") == SSH
