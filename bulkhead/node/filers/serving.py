@@ -25,6 +25,8 @@ _NFS_UNITS = ("nfs-server.service", "nfs-mountd.service", "nfsdcld.service")
 _BACKUP_UNITS = "volume-backup@*.service"
 _COMMAND_SECONDS = 120.0
 _POLL_SECONDS = 0.2
+_DRAIN_SECONDS = 5.0
+_IDLE_POLLS = 3  # in a row, so that the clients read the last replies before their connections close
 _RB_AUTOBOOT = 0x01234567  # reboot(2)
 
 
@@ -68,7 +70,8 @@ class Server:
         interface = self._interface()
         # Otherwise a former primary would redirect clients to itself with its own ARP requests.
         Path(f"/proc/sys/net/ipv4/conf/{interface}/arp_announce").write_text("2")
-        run("ip", "address", "replace", f"{self._address}/32", "dev", interface)
+        self.drop_address()  # after an interrupted drain, it lacks its route
+        run("ip", "address", "add", f"{self._address}/32", "dev", interface)
         self.announce()
         # Its timer would show the volume without backups for some minutes.
         capture(["systemctl", "start", "--no-block", "volume-backup@due.service"])
@@ -87,8 +90,8 @@ class Server:
             (ROOT / "new").rename(ROOT / "volume")
 
     def stop(self) -> None:
-        """Makes this host a standby. NFS stops while its last replies can still reach the clients: a client
-        would repeat a rename without one, and get an error."""
+        """Makes this host a standby."""
+        self._drain()
         run("systemctl", "stop", *_NFS_UNITS)
         self.drop_address()
         run("systemctl", "stop", _BACKUP_UNITS)
@@ -98,6 +101,16 @@ class Server:
         with contextlib.suppress(OSError):
             self._export.rmdir()  # `status` would report the root disk as the volume
         run("drbdsetup", "secondary", "0")
+
+    def _drain(self) -> None:
+        """Lets NFS reply to the requests that it has. A client would repeat a rename without a reply, and get
+        an error. Without its local route, the address still sends, but receives nothing."""
+        capture(["ip", "route", "delete", "table", "local", "local", self._address])
+        deadline, idle_polls = time.monotonic() + _DRAIN_SECONDS, 0
+        while idle_polls < _IDLE_POLLS and time.monotonic() < deadline:
+            time.sleep(_POLL_SECONDS)  # the kernel has no event for this
+            threads = capture(["ps", "-C", "nfsd", "-o", "state="]).stdout.split()
+            idle_polls = idle_polls + 1 if {"D", "R"}.isdisjoint(threads) else 0
 
     def _unmount(self) -> None:
         try:

@@ -1,12 +1,15 @@
 """Clients push while the filers fail. They see a pause, keep their locks, and lose no acknowledged write."""
 
+from contextlib import ExitStack
+
 import pytest
-from pair import ETCD, EXPORT, RECOVERY_SECONDS, Pair, cut_off
+from pair import CLIENT, ETCD, EXPORT, MOUNT, RECOVERY_SECONDS, Pair, cut_off
 
 from bulkhead.errors import RefusedError
 from tests.alert_faults import assert_series_exist, query
 from tests.lab_operator import bulkhead, findings, on, status
 from tests.scenario import stays, wait_until
+from tests.storage import writing
 
 testinfra_hosts = ["local://"]
 
@@ -30,6 +33,21 @@ def test_live_pair_switches_there_and_back(pair: Pair) -> None:
             assert on(pair.standby.name, "cat /proc/sys/kernel/random/boot_id") == boot
         assert "already the primary" in bulkhead("filers.failover", pair.primary.name, "--yes")
     assert clients.pause() < PAUSE_SECONDS
+
+
+def test_switchover_loses_no_reply(pair: Pair) -> None:
+    """A client repeats a rename without a reply, and the second one fails. The pushes keep it too busy to
+    read replies at once."""
+    with pair.clients("switchovers during renames"), ExitStack() as stack:
+        writers = [
+            stack.enter_context(writing(CLIENT, "rename-file", name, f"{MOUNT}/renames-{name}"))
+            for name in "abcd"
+        ]
+        for _ in range(6):
+            pair.fail_over()
+            for writer in writers:
+                assert writer.host.service(writer.unit).is_running
+                writer.goes_on()
 
 
 @pytest.mark.parametrize("fault", FAULTS)
