@@ -60,19 +60,17 @@ class Pairs(Remote):
         """Waits until the host serves, and every client that responds reaches the volume."""
         hint = "See why: bulkhead logs filers --unit filer-watch"
 
-        def state() -> FilerState:
-            return self.states([host]).get(host, FilerState())
+        def becomes(is_ready: Callable[[FilerState], bool], seconds: float) -> bool:
+            return poll_until(
+                lambda: any(map(is_ready, self.states([host]).values())),
+                seconds=seconds,
+                poll_seconds=_POLL_SECONDS,
+            )
 
-        own = poll_until(
-            state, lambda own: own.is_serving, seconds=_SERVE_SECONDS, poll_seconds=_POLL_SECONDS
-        )
-        if not own.is_serving:
+        if not becomes(lambda own: own.is_serving, _SERVE_SECONDS):
             raise FailedError(f"{host} does not serve {pair.volume} after {_SERVE_SECONDS:g} s.", hint=hint)
         say("waiting for the clients to reclaim their locks")
-        own = poll_until(
-            state, lambda own: not own.in_grace, seconds=_GRACE_SECONDS, poll_seconds=_POLL_SECONDS
-        )
-        if own.in_grace or not own.is_serving:
+        if not becomes(lambda own: own.is_serving and not own.in_grace, _GRACE_SECONDS):
             raise FailedError(f"{host} has taken over {pair.volume}, but does not serve it yet.", hint=hint)
         if not pair.is_retired:
             self._require_clients(pair, say)

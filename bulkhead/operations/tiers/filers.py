@@ -133,16 +133,15 @@ class _FilerService(UnitService):
             if not ((state := self._state(host)).in_sync or state.synced_percent is not None):
                 raise RefusedError("it does not replicate with its peer.", hint=STATUS)
 
-        wait_until_passes(require_connected, host, START_SECONDS)
-        while (
-            percent := poll_until(
-                lambda: self._state(host).synced_percent,
-                lambda percent: percent is None,
-                seconds=_PROGRESS_SECONDS,
-                poll_seconds=2,
+        while True:
+            wait_until_passes(require_connected, host, START_SECONDS)
+            state = poll_until(
+                lambda: self._state(host), lambda own: own.in_sync, seconds=_PROGRESS_SECONDS, poll_seconds=2
             )
-        ) is not None:
-            report(f"resynchronizing {self._pairs[host].volume}: {percent}%")
+            if state.in_sync:
+                return
+            if state.synced_percent is not None:
+                report(f"resynchronizing {self._pairs[host].volume}: {state.synced_percent}%")
 
     def wait_healthy(self, host: str) -> None:
         def require_in_sync() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from cluster_fakes import HOSTS, facts, gone, inventory
@@ -20,6 +21,7 @@ from bulkhead.node.volume_backup.settings import Settings, Volume
 from bulkhead.operations.commands.hosts.plan import make
 from bulkhead.operations.commands.storage.failover import _selected, _successor
 from bulkhead.operations.skeleton.membership import REMOVE, REPLACE
+from bulkhead.operations.tiers.filer_pairs import Pairs
 from bulkhead.status.facts import parts_of
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.view import view
@@ -215,3 +217,11 @@ def test_standby_takes_no_backup_and_deletes_no_upload(
     volume = Volume("volume1", tmp_path, "", (), paired=True)
     assert not _standby.take_turn(Settings((volume,), 0, 0, 0), volume)
     assert (tmp_path / "media").exists()
+
+
+def test_failover_outlasts_a_missed_poll() -> None:
+    pairs = Pairs(inventory(GROUPS), Mock(), Mock())
+    polls = [{"nfs2": replace(PRIMARY, in_grace=True)}, {}, {"nfs2": PRIMARY}]
+    pairs.states = Mock(side_effect=polls)
+    pairs.wait_until_served(replace(PAIR, is_retired=True), "nfs2", print)
+    assert pairs.states.call_count == len(polls)
