@@ -73,7 +73,8 @@ class _Watch:
                 self._logged.pop("error", None)
             except (Refusal, subprocess.SubprocessError, *_UNAVAILABLE) as error:
                 self._log("error", f"<3>{error}")
-            time.sleep(_ROUND_SECONDS)  # the polling interval
+            # Polls, because mounts, the address and etcd's absence have no common event.
+            time.sleep(_ROUND_SECONDS)
 
     def _log(self, subject: str, line: str, detail: str = "") -> None:
         """Only if the line differs from the last one on its subject."""

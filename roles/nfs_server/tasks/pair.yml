@@ -36,6 +36,7 @@
 - name: Start the services, except in a dry run that has not written their units
   when: not (ansible_check_mode and '/etc/systemd/system/filer-watch.service' in __nfs_server_pair_files.changed_paths)
   block:
+    # Not a handler: DRBD cannot start without it. `changed` means that the device is empty.
     - name: Write DRBD's metadata to an empty device
       ansible.builtin.command:
         argv: [drbdadm, create-md, "{{ nfs_server_volumes[0].id }}"]
@@ -63,7 +64,7 @@
       ansible.builtin.command:
         argv: ["{{ __nfs_server_program }}", status]
       register: __nfs_server_state
-      changed_when: false
+      changed_when: false # read-only
       check_mode: false
 
 - name: Apply changes before clients mount the volume

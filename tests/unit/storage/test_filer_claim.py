@@ -176,6 +176,7 @@ class World:
 def test_no_interleaving_lets_a_stale_copy_serve() -> None:
     failovers = 0
     for seed in range(500):
+        # Not a secret: the seed makes a failure repeatable.
         choice, world, running = random.Random(seed).choice, World(), []  # noqa: S311
         actions = (world.write, world.lose_peer, world.reconnect, world.fence, world.watch, world.take_over)
         for _ in range(300):
