@@ -119,7 +119,8 @@ class _FilerService(UnitService):
             )
 
     def leave(self, host: str, report: Report) -> None:
-        if (pair := self._pairs.get(host)) and self._state(host).is_primary:
+        # Asks the peer: a primary that misses one poll must not pass for the standby.
+        if (pair := self._pairs.get(host)) and not self._state(pair.peer_of(host)).is_serving:
             report(f"switching {pair.volume} over to {pair.peer_of(host)}")
             self._remote.claim(pair, pair.peer_of(host))
             self._remote.wait_until_served(pair, pair.peer_of(host), report)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import Mock, call
 
 import pytest
 from cluster_fakes import HOSTS, facts, gone, inventory
@@ -13,6 +13,7 @@ from finding_checks import codes, finding
 
 from bulkhead.cluster import volume_backups
 from bulkhead.config.filers import Pair, mounts_of, obstacle_to_moving, pairs_of, volumes_on
+from bulkhead.config.tiers import TIERS
 from bulkhead.config.volume_backups import backed_up_on
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.filers.state import FilerState
@@ -21,7 +22,9 @@ from bulkhead.node.volume_backup.settings import Settings, Volume
 from bulkhead.operations.commands.hosts.plan import make
 from bulkhead.operations.commands.storage.failover import _selected, _successor
 from bulkhead.operations.skeleton.membership import REMOVE, REPLACE
+from bulkhead.operations.skeleton.service import LiveTier
 from bulkhead.operations.tiers.filer_pairs import Pairs
+from bulkhead.operations.tiers.filers import _FilerService
 from bulkhead.status.facts import parts_of
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.view import view
@@ -225,3 +228,15 @@ def test_failover_outlasts_a_missed_poll() -> None:
     pairs.states = Mock(side_effect=polls)
     pairs.wait_until_served(replace(PAIR, is_retired=True), "nfs2", print)
     assert pairs.states.call_count == len(polls)
+
+
+@pytest.mark.parametrize(
+    ("states", "switches"), [({"nfs2": STANDBY}, True), ({"nfs1": STANDBY, "nfs2": PRIMARY}, False)]
+)
+def test_filer_leaves_only_when_its_peer_serves(states: dict[str, FilerState], switches: bool) -> None:
+    tier = LiveTier(
+        TIERS["filers"], list(PAIR.hosts), (inventory(GROUPS, volumes=[VOLUME]), Mock(), Mock()), None
+    )
+    remote = Mock(**{"states.return_value": states})
+    _FilerService(tier, remote).leave("nfs1", Mock())
+    assert remote.claim.call_args_list == ([call(PAIR, "nfs2")] if switches else [])
