@@ -14,7 +14,6 @@ MEGABYTES_PER_THREAD = 10
 LEAST_THREADS = 8
 MOST_THREADS = 256
 
-# On a filer of a pair, these must run instead of the NFS server.
 PAIR_UNITS = ("filer-watch.service", "filer-drbd.service")
 
 
@@ -44,6 +43,11 @@ def pairs_of(volumes: Iterable[Any] | None) -> dict[str, Pair]:
         if isinstance(volume, Mapping) and all(map(volume.get, ("id", "filer", "peer", "address")))
     )
     return {host: pair for pair in pairs for host in pair.hosts}
+
+
+def paired_units(units: Iterable[str]) -> list[str]:
+    """The units that must run on a filer of a pair. Its NFS server runs only while it is the primary."""
+    return [*(unit for unit in units if unit != "nfs-server.service"), *PAIR_UNITS]
 
 
 def obstacle_to_moving(links: Iterable[Mapping[str, Any]], own: str, others: Iterable[str]) -> str:

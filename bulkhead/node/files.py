@@ -1,4 +1,4 @@
-"""Atomic and durable file writes."""
+"""Atomic and durable file writes, and mount points."""
 
 from __future__ import annotations
 
@@ -33,3 +33,9 @@ def sync_directory(path: Path) -> None:
         os.fsync(handle)
     finally:
         os.close(handle)
+
+
+def is_mounted(path: Path) -> bool:
+    """Whether the path is a mount point. Detects bind mounts, and never touches a file system that hangs."""
+    mount_points = (line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines())
+    return str(path) in mount_points

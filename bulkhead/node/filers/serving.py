@@ -14,6 +14,7 @@ from typing import Any
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.filers import state
+from bulkhead.node.files import is_mounted
 from bulkhead.node.load_balancers import arp
 from bulkhead.node.processes import capture
 
@@ -60,9 +61,9 @@ class Server:
 
     def start(self) -> None:
         """Continues wherever an earlier call has stopped. The address comes last, when NFS responds."""
-        if not state.is_mounted(ROOT):
+        if not is_mounted(ROOT):
             self._mount()
-        if not state.is_mounted(self._export):
+        if not is_mounted(self._export):
             self._export.parent.mkdir(parents=True, exist_ok=True)
             self._export.mkdir(mode=0, exist_ok=True)
             run("mount", "--bind", ROOT / "volume", self._export)
@@ -96,7 +97,7 @@ class Server:
         self.drop_address()
         run("systemctl", "stop", _BACKUP_UNITS)
         run("systemctl", "reset-failed", _BACKUP_UNITS)
-        if state.is_mounted(ROOT):
+        if is_mounted(ROOT):
             self._unmount()
         with contextlib.suppress(OSError):
             self._export.rmdir()  # `status` would report the root disk as the volume
@@ -105,7 +106,8 @@ class Server:
     def _drain(self) -> None:
         """Lets NFS reply to the requests that it has. A client would repeat a rename without a reply, and get
         an error. Without its local route, the address still sends, but receives nothing."""
-        capture(["ip", "route", "delete", "table", "local", "local", self._address])
+        if state.read().has_address:
+            run("ip", "route", "delete", "table", "local", "local", self._address)
         deadline, idle_polls = time.monotonic() + _DRAIN_SECONDS, 0
         while idle_polls < _IDLE_POLLS and time.monotonic() < deadline:
             time.sleep(_POLL_SECONDS)  # the kernel has no event for this

@@ -7,6 +7,8 @@ import re
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from bulkhead.node.files import is_mounted
+
 SETTINGS = Path("/etc/bulkhead/filer-pair.json")
 PRIMARY, UNKNOWN = "Primary", "Unknown"
 UP_TO_DATE, CONSISTENT, OUTDATED, INCONSISTENT = "UpToDate", "Consistent", "Outdated", "Inconsistent"
@@ -65,17 +67,13 @@ def parse(text: str) -> FilerState:
 def read() -> FilerState:
     """Never touches the volume, which may be frozen."""
     settings = json.loads(SETTINGS.read_text())
-    address = re.escape(settings["address"])
+    address, export = re.escape(settings["address"]), Path(settings["export"])
     return replace(
         parse(_text("/proc/drbd")),
         has_address=bool(re.search(rf"-- {address}\s+/32 host LOCAL", _text("/proc/net/fib_trie"))),
-        runs_nfs=_text("/proc/fs/nfsd/threads").strip() not in ("", "0") and is_mounted(settings["export"]),
+        runs_nfs=_text("/proc/fs/nfsd/threads").strip() not in ("", "0") and is_mounted(export),
         in_grace=_text("/proc/fs/nfsd/v4_end_grace").strip() == "N",
     )
-
-
-def is_mounted(path: str | Path) -> bool:
-    return f" {Path(path)} " in _text("/proc/self/mounts")
 
 
 def _text(path: str) -> str:

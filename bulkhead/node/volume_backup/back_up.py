@@ -15,6 +15,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from bulkhead.node._disk import ReserveError, require_reserve, watched
+from bulkhead.node.files import is_mounted
 from bulkhead.node.postgres_backup.plan import DAY_SECONDS, last_due
 from bulkhead.node.volume_backup import _standby, history, references, state
 from bulkhead.node.volume_backup.restic import RESTORED, Restic, ResticError, Snapshot
@@ -236,12 +237,6 @@ def note_restore(volume: Volume, snapshot: Snapshot) -> None:
 
 def is_available(volume: Volume) -> bool:
     return volume.path.is_dir() if volume.local else is_mounted(volume.path)
-
-
-def is_mounted(path: Path) -> bool:
-    """Whether the path is a mount point. Also detects bind mounts within one file system."""
-    mount_points = (line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines())
-    return str(path) in mount_points
 
 
 def is_empty(path: Path) -> bool:

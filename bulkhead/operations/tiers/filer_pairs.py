@@ -69,7 +69,7 @@ class Pairs(Remote):
 
         if not becomes(lambda own: own.is_serving, _SERVE_SECONDS):
             raise FailedError(f"{host} does not serve {pair.volume} after {_SERVE_SECONDS:g} s.", hint=hint)
-        say("waiting for the clients to reclaim their locks")
+        say("waiting for the clients")
         if not becomes(lambda own: own.is_serving and not own.in_grace, _GRACE_SECONDS):
             raise FailedError(f"{host} has taken over {pair.volume}, but does not serve it yet.", hint=hint)
         if not pair.is_retired:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from rich.console import RenderableType
 
-from bulkhead.config.filers import PAIR_UNITS, Pair, pairs_of
-from bulkhead.config.tiers import TIERS
+from bulkhead.config.filers import PAIR_UNITS, Pair, paired_units, pairs_of
 from bulkhead.node.filers.probe import filer_pair
 from bulkhead.node.filers.state import DETACHED, PRIMARY, FilerState
 from bulkhead.status.codes import Code
@@ -21,10 +20,7 @@ _FACT, _WATCH = "filer_pair", PAIR_UNITS[0]
 def _request(request: Request) -> None:
     if request.host.name in pairs_of(request.inventory.cluster.variables.get("volumes")):
         request.parts.append(filer_pair)
-        request.services = [
-            *(unit for unit in request.services if unit not in TIERS["filers"].units),
-            *PAIR_UNITS,
-        ]
+        request.services = paired_units(request.services)
 
 
 def _filers(judge: Judge) -> tuple[Filer, ...]:

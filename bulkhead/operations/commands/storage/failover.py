@@ -31,6 +31,7 @@ def operate(
         new = _successor(pair, states, host)
         old = pair.peer_of(new)
         if states[new].is_serving:
+            pairs.wait_until_served(pair, new, operation.say)  # an interrupted run has not checked that
             operation.has_nothing_to_do(f"{new} is already the primary of {pair.volume}.")
             return
         pairs.claim(pair, new, dry_run=True, accept_data_loss=accept_data_loss)

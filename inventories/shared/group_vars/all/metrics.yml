@@ -9,10 +9,8 @@ __metrics_of_application: [pools, endpoints, release, logins, tasks, queue_limit
 __metrics_collectors:
   units:
     services: >-
-      {{ groups | tier_values('units', inventory_hostname)
-         | reject('in', [] if cluster_vips else __metrics_vip_units)
-         | reject('in', ['nfs-server.service'] if __metrics_is_paired else []) | list
-         + (['filer-watch.service', 'filer-drbd.service'] if __metrics_is_paired else [])
+      {{ (__metrics_tier_units | paired_units if __metrics_is_paired else __metrics_tier_units)
+         | reject('in', [] if cluster_vips else __metrics_vip_units) | list
          + query('per_application', '__metrics_own_units')[1:] | flatten
          + (['bulkhead-firewall.service'] if firewall_enabled | default(false) | bool else [])
          + (['bulkhead-disk.service'] if base_disk_budget | default(false) else [])
@@ -57,8 +55,9 @@ metrics_etcd_user:
 __metrics_is_balancer: "{{ inventory_hostname in groups | tier_hosts(group='load_balancers') }}"
 __metrics_vip_units: [keepalived.service, bulkhead-address-guard.service]
 __metrics_catch_up: "{{ ['bulkhead-catch-up.service'] if __metrics_runs_code and release_hosts | length > 1 else [] }}"
+__metrics_tier_units: "{{ groups | tier_values('units', inventory_hostname) }}"
 __metrics_own_units: >-
-  {{ (groups | tier_values('units', inventory_hostname) + __metrics_catch_up) | application_units(application)
+  {{ (__metrics_tier_units + __metrics_catch_up) | application_units(application)
      + ['bulkhead-metrics' ~ application_suffix ~ '.service'] }}
 __metrics_is_database: "{{ inventory_hostname in groups | tier_hosts(group='databases') }}"
 __metrics_is_broker: "{{ inventory_hostname in groups | tier_hosts(group='brokers') }}"

@@ -8,3 +8,9 @@ media_root: >-
 __media_is_off: >-
   {{ application.media.optional | default(false) and application.media.volume is defined
      and application.media.volume not in volumes | map(attribute='id') }}
+
+# Holds the claims of pairs of filers. The password is derived, so that it needs no secret of its own.
+__filer_etcd_user:
+  name: filer{{ login_suffix }}
+  password: "{{ ('filer ' ~ etcd_operator_password) | hash('sha256') }}"
+  prefix: /filers/

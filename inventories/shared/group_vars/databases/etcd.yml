@@ -6,7 +6,7 @@ etcd_old_patroni: "{{ postgres_patroni | default('debian') == 'debian' }}"
 etcd_users: >-
   {{ [__etcd_users, query('per_application', '__etcd_scheduler')] | flatten
      + (__etcd_cache_users if groups[caches_group] | default([]) | length > 0 else [])
-     + (__etcd_filer_users if volumes | default([], true) | selectattr('peer', 'defined') | list else [])
+     + ([__filer_etcd_user] if volumes | default([], true) | selectattr('peer', 'defined') | list else [])
      + ([metrics_etcd_user] if groups | tier_hosts(group='monitors') | length > 0 else []) }}
 etcd_previous_root_passwords: >-
   {{ previous_passwords | previous_logins('etcd_root_password', 'root') | map(attribute='password') }}
@@ -23,8 +23,3 @@ __etcd_scheduler:
 # The lease of the cache's primary.
 __etcd_cache_users:
   - {name: "cache{{ login_suffix }}", password: "{{ etcd_cache_password }}", prefix: /cache/}
-# The claims of pairs of filers. The password is derived, so that it needs no secret of its own.
-__etcd_filer_users:
-  - name: filer{{ login_suffix }}
-    password: "{{ ('filer ' ~ etcd_operator_password) | hash('sha256') }}"
-    prefix: /filers/

@@ -9,7 +9,7 @@ nfs_server_memory_megabytes: "{{ node_memory_megabytes }}"
 nfs_server_pair: "{{ volumes | filer_pair(inventory_hostname, hostvars) }}"
 nfs_server_etcd_addresses: >-
   {{ groups[databases_group] | node_servers(hostvars) | map(attribute='address') if nfs_server_pair else [] }}
-nfs_server_etcd_user: filer{{ login_suffix }}
-nfs_server_etcd_password: "{{ ('filer ' ~ etcd_operator_password) | hash('sha256') if nfs_server_pair else '' }}"
+nfs_server_etcd_user: "{{ __filer_etcd_user.name }}"
+nfs_server_etcd_password: "{{ __filer_etcd_user.password if nfs_server_pair else '' }}"
 nfs_server_replication_secret: >-
   {{ (('replication ' ~ etcd_operator_password) | hash('sha256'))[:48] if nfs_server_pair else '' }}
