@@ -136,6 +136,8 @@ def test_primary_serves_without_its_disk_until_that_is_replaced(pair: Pair) -> N
         on(old.name, f"{zeros} count=16 && {zeros} seek=511 count=1")
         old.podman("stop")
         old.boot()
+        restarts = "systemctl show --value --property=NRestarts filer-drbd"
+        wait_until(lambda: int(on(old.name, restarts)) > 3, 60, "DRBD keeps waiting for its disk")
         bulkhead("converge", "filers")
 
 
