@@ -107,6 +107,8 @@ def test_a_filer_backs_up_its_own_disk() -> None:
 
 
 def test_failed_backup_is_a_finding_until_the_next_succeeds() -> None:
+    # A restore makes a backup due, which a timer could start during the outage.
+    bulkhead("volumes.backup", "--yes")
     on_node("backup1", "systemctl stop restic-rest-server")
     try:
         bulkhead("volumes.backup", "volume1", "--yes", code=4)
