@@ -143,14 +143,17 @@ def test_slow_hosts_keep_their_slots(monkeypatch, load_file, is_connected, runna
 
 
 def test_only_connected_hosts_get_the_longest_timeout() -> None:
+    finished = threading.Event()
     results = map_hosts(
         hosts(2),
-        lambda _: threading.Event().wait(1),
+        # app1 must outlast a stall of this process, or it would respond before its timeout is checked.
+        lambda target: finished.wait(1 if target.name == "app0" else 30),
         timeout_seconds=0.01,
         patience_seconds=0.02,
         is_connected=lambda name: name == "app0",
         connected_seconds=60,
     )
+    finished.set()
     assert results["app0"] is False
     assert isinstance(results["app1"], UnreachableError)
 
