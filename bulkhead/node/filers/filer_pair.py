@@ -73,8 +73,7 @@ class _Watch:
                 self._logged.pop("error", None)
             except (Refusal, subprocess.SubprocessError, *_UNAVAILABLE) as error:
                 self._log("error", f"<3>{error}")
-            # Polls, because mounts, the address and etcd's absence have no common event.
-            time.sleep(_ROUND_SECONDS)
+            time.sleep(_ROUND_SECONDS)  # polls, because mounts, the address and etcd have no common event
 
     def _log(self, subject: str, line: str, detail: str = "") -> None:
         """Only if the line differs from the last one on its subject."""

@@ -110,7 +110,7 @@ class Server:
             run("ip", "route", "delete", "table", "local", "local", self._address)
         deadline, idle_polls = time.monotonic() + _DRAIN_SECONDS, 0
         while idle_polls < _IDLE_POLLS and time.monotonic() < deadline:
-            time.sleep(_POLL_SECONDS)  # the kernel has no event for this
+            time.sleep(_POLL_SECONDS)  # polls, because the kernel does not signal that nfsd is idle
             threads = capture(["ps", "-C", "nfsd", "-o", "state="]).stdout.split()
             idle_polls = idle_polls + 1 if {"D", "R"}.isdisjoint(threads) else 0
 

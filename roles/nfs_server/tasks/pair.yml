@@ -64,7 +64,7 @@
       ansible.builtin.command:
         argv: ["{{ __nfs_server_program }}", status]
       register: __nfs_server_state
-      changed_when: false # read-only
+      changed_when: false # `status` only reads the kernel's state
       check_mode: false
 
 - name: Apply changes before clients mount the volume

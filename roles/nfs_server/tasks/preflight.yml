@@ -24,7 +24,7 @@
       ansible.builtin.command:
         argv: [ip, -json, address, show, to, "{{ nfs_server_pair.node_address }}"]
       register: __nfs_server_links
-      changed_when: false # read-only
+      changed_when: false # `ip address show` only lists the interfaces
       check_mode: false
 
     - name: Check that both filers and the address are on one link with ARP
