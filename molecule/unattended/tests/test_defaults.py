@@ -1,8 +1,11 @@
 """Pinned versions, and what happens without a converge."""
 
+import json
+
 import pytest
 
-from tests.lab_operator import INVENTORY, STATE, bulkhead, healthy_status, on, use_editable_inventory
+from bulkhead.config import secrets
+from tests.lab_operator import INVENTORY, STATE, bulkhead, healthy_status, on, run, use_editable_inventory
 
 HOSTS = ("host1", "host2", "host3")
 CERTIFICATE = "openssl x509 -noout -in /etc/bulkhead/pki/node.crt"
@@ -33,6 +36,25 @@ def test_deploy_renews_certificates_that_are_due(load):
     assert certificates("-subject -ext subjectAltName") == names
     assert not counts.failed
     healthy_status()
+
+
+def test_application_loads_a_ca_that_an_interrupted_converge_installed(load):
+    def workers():
+        return {
+            on(host, "systemctl show --value --property=InvocationID 'journal-queue-*@*'") for host in HOSTS
+        }
+
+    other = secrets.authority_certificate(secrets.authority_key(), "other")
+    (STATE / "inventory/group_vars/all/trusted.yml").write_text(
+        json.dumps({"pki_trusted_certificates": [other]})
+    )
+    before = workers()
+    with load.counted("the hosts trust another CA") as counts:
+        run("ansible-playbook", "playbooks/certificates.yml")
+        assert workers() == before
+        bulkhead("converge")
+    assert workers().isdisjoint(before)
+    assert not counts.failed
 
 
 def test_move_of_the_backups_is_announced(monkeypatch: pytest.MonkeyPatch):

@@ -135,10 +135,8 @@ def main() -> None:
         for unit in sorted(running)
         if unit == name or (name in PER_APPLICATION and unit.startswith((f"{name}-", f"{name}@")))
     }
-    # The application reads only the CAs. After an expiry, its workers may be waiting long between retries.
-    is_affected = services.previous_authorities.exists() or services.has_expired(
-        services.previous_certificate
-    )
+    # After an expiry, workers may be waiting long between retries. Role release notices changed CAs itself.
+    is_affected = services.has_expired(services.previous_certificate)
     result = {"changed": True, "units": list(actions), "affects_application": is_affected}
     if module.check_mode:
         module.exit_json(**result)

@@ -44,7 +44,7 @@
   register: __release_restarted
   changed_when: "'restarted' in __release_restarted.stdout"
 
-- name: Pass new CAs on to the application
+- name: Reload the application after a first or expired certificate
   ansible.builtin.assert: {that: true, quiet: true}
   when: __pki_affects_application | default(true)
   listen: node certificate changed

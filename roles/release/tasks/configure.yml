@@ -57,6 +57,11 @@
         absent: true
         secret: true
         notify: application settings changed
+      # A process may have read the CAs only once. As a file, their change survives an interrupted converge.
+      - path: /etc/{{ release_application }}/cas.sha256
+        content: "{{ __release_cluster_cas | map('trim') | sort | join | hash('sha256') }}\n"
+        mode: "0644"
+        notify: application settings changed
       - path: "{{ __release_trusted_file }}"
         content: "{{ release_trusted_certificates | map('trim') | join('\n') }}\n"
         when: "{{ release_trusted_certificates | length > 0 }}"

@@ -21,6 +21,9 @@ __release_more_groups: "{{ [release_certificate_group] | select | list }}"
 __release_created_paths: "{{ release_writable_paths | reject('match', '-') | map('regex_replace', '^[+]', '') }}"
 
 __release_trusted_file: /usr/local/share/ca-certificates/bulkhead.crt
+__release_cluster_cas: >-
+  {{ [pki_ca_certificate | default(''), pki_second_ca_certificate | default('')]
+     + pki_trusted_certificates | default([]) }}
 
 # Only schedulers need etcd's password. They read environment.direct, and pools and queues do not.
 __release_all_settings: "{{ release_environment | combine(release_secret_environment) | dict2items }}"
