@@ -271,7 +271,7 @@ def test_undrain_fails_if_a_consumer_is_missing(cluster: Cluster, inventory: Inv
 
 
 def test_first_deploy_waits_for_the_statistics(cluster, monkeypatch):
-    counts = [1, 0, 0]
+    counts = [1, 0, None]
     monkeypatch.setattr(worker_cluster, "SETTLE_SECONDS", 30)
     monkeypatch.setattr(worker_cluster, "POLL_SECONDS", 0.01)
     monkeypatch.setattr(

@@ -263,13 +263,14 @@ def wait_served(host: str, cluster: WorkerCluster) -> None:
 
 
 def wait_counted(cluster: WorkerCluster) -> None:
-    """Waits until the brokers' statistics, which lag by seconds, show a consumer for each served queue."""
+    """Waits until the brokers' statistics show a consumer for each served queue. They lag by seconds: a new
+    queue has no count at first, and may then have a count of 0."""
 
     def is_counted() -> bool:
         nodes, brokers = cluster.inspect()
         served = {name for node in nodes.values() for name in serves(node, cluster.tier)}
         return not brokers or all(
-            (queue := brokers.queue(name)) and queue.consumers != 0
+            (queue := brokers.queue(name)) and queue.consumers
             for name in served.intersection(cluster.tier.deadlines)
         )
 
