@@ -67,7 +67,9 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load):
     def firing():
         return [alert.labels["alertname"] for alert in webhook.alerts() if alert.status == "firing"]
 
-    on(host, f"logger --priority user.err {message}; sleep 1")
+    on(host, f"logger --priority user.err {message}")
+    copy = f"journalctl --quiet --directory /var/log/journal-copy --grep '{message}' || true"
+    wait_until(lambda: message in on("host1", copy), 10, "the copy has the entry")
     with load.counted(f"{host} dies"):
         run("podman", "kill", container(host))
         killed_at = time.time()
@@ -90,10 +92,12 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load):
 
 def assert_standby_backs_up_the_uploads():
     before = on("host1", SNAPSHOTS)
+    on("host2", "systemctl stop volume-backup.timer")  # `start` would join the timer's run
     on("host2", f"systemctl start volume-backup@due && test ! -e {MIRROR}")  # today's backup exists
     # As if a day had passed.
     on("host2", """sed -i -E 's/"last": [0-9.]+/"last": 1/g' /var/lib/bulkhead-volume-backup/uploads.json""")
     on("host2", f"systemctl start volume-backup@due && test -e {MIRROR}/numbered")
+    on("host2", "systemctl start volume-backup.timer")
     scheduled = on("host1", SNAPSHOTS)
     bulkhead("volumes.backup", "uploads", "--yes")
     assert len({before, scheduled, on("host1", SNAPSHOTS)}) == 3
