@@ -106,6 +106,19 @@ CASES = {
         seconds=540,
         step=15,
     ),
+    "errors of a failover while this monitor was down": quiet(
+        s("up", between(750, 900, None, 1)),
+        s(FAILED, between(750, 900, None, lambda t: 150 * (t > 750))),
+        seconds=1260,
+        step=15,
+    ),
+    "errors that continue after this monitor returns": fires(
+        "PoolErrors",
+        s("up", between(750, 900, None, 1)),
+        s(FAILED, between(750, 900, None, lambda t: 5 * max(t - 750, 0))),
+        seconds=930,
+        step=15,
+    ),
     "errors that outlast a failover": fires(
         "PoolErrors HostDown HostRecentlyDown",
         *(s("up", between(150, 900, 0, 1), host="app2"), s(FAILED, lambda t: 5 * max(t - 150, 0))),

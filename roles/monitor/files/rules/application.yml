@@ -34,6 +34,11 @@ groups:
             sum by (environment, pool) (increase(bulkhead_requests_failed_total[1m])) == 0
             and on (environment) min_over_time(host:up[6m]) == 0
           )
+          # The dead host's own monitor has no record of that outage, only a gap.
+          unless on (environment, pool) (
+            (pool:deployed unless on (environment, pool) increase(bulkhead_requests_failed_total[1m]) > 0)
+            and on (environment) count_over_time(host:up[6m]) + 2 < count_over_time(host:up[6m] offset 6m)
+          )
         labels: {severity: critical, code: pool_errors}
         annotations:
           summary: About {{ $value | printf "%.0f" }} requests to pool {{ $labels.pool }} failed in 5 min
