@@ -53,7 +53,7 @@ def bulkhead(*arguments: str, exit_code: int = 0) -> str:
     return run("bulkhead", *arguments, exit_code=exit_code)
 
 
-def killed(*arguments: str, when: Callable[[], object]) -> None:
+def killed(*arguments: str, when: Callable[[], object], poll_seconds: float = 1) -> None:
     """Kills the command and its children, and waits until its lock has expired."""
     with LOG.open("a") as log:
         command = ["bulkhead", *arguments]
@@ -63,7 +63,10 @@ def killed(*arguments: str, when: Callable[[], object]) -> None:
             try:
                 step = "the step at which to kill the command"
                 wait_until(
-                    lambda: process.poll() is not None or when(), RECOVERY_SECONDS, step, poll_seconds=1
+                    lambda: process.poll() is not None or when(),
+                    RECOVERY_SECONDS,
+                    step,
+                    poll_seconds=poll_seconds,
                 )
                 assert process.returncode is None, f"it exited before {step}: see {LOG}"
             finally:

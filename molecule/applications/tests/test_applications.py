@@ -223,6 +223,7 @@ def test_killed_restore_changes_no_data():
         lab_operator.killed(
             *("db.restore", "--app", "blog", "--to", target, "--yes"),
             when=lambda: "into a new database" in lab_operator.LOG.read_text(),
+            poll_seconds=0.02,  # the load can take less than a second
         )
     assert 4 in get("blog", "/rows")
     hints = "\n".join(finding["hint"] for finding in status()["findings"])
