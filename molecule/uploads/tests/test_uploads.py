@@ -183,6 +183,14 @@ def test_uploads_continue_without_one_host(fault, host):
     assert_nothing_lost(host)
 
 
+def test_reloaded_proxy_refuses_no_request():
+    """A reload forgets the last check of the disk. Writes need it, and so does the health check."""
+    health = "curl -s -o /dev/null -w '%{http_code} ' --cacert ca.crt --cert node.crt --key node.key"
+    requests = f"for _ in $(seq 30); do {health} https://host1:3902/health; done"
+    reloads = f"cd /etc/bulkhead/pki; for _ in 1 2 3 4 5; do systemctl reload garage-proxy; {requests}; done"
+    assert set(on("host1", reloads).split()) == {"200"}
+
+
 def test_all_hosts_stop_at_once():
     """The page cache survives this. test_power_cut.py cuts a disk's power."""
     with ExitStack() as outage, uploading("all hosts killed", pause=0.1, clients=2) as results:
