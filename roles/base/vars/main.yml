@@ -9,7 +9,7 @@ __base_packages:
 # Same as FORMAT in bulkhead/__init__.py, which explains it.
 __base_format: "{{ 2 if __base_application_commands else 1 }}"
 # Same as __version__ there. `bulkhead status` reports hosts with an older one.
-__base_version: 0.4.0
+__base_version: 0.5.0
 
 # Collects all facts in one round trip. In a container, /proc/sys is read-only and CAP_SYS_TIME (bit 25) is missing.
 __base_look: |
