@@ -7,8 +7,8 @@ from pathlib import Path
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.cli._selection import ONE, one
 from bulkhead.cli.restores import drill, promote, restore
+from bulkhead.cli.selection import ONE, one
 from bulkhead.cli.session import connected, session
 from bulkhead.terminal.tasks import operation
 

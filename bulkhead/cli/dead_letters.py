@@ -7,7 +7,7 @@ from typing import Any
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.cli._selection import ONE, one
+from bulkhead.cli.selection import ONE, one
 from bulkhead.cli.session import connected, session
 from bulkhead.terminal.tasks import operation
 

@@ -6,7 +6,7 @@ import time
 
 from invoke.context import Context
 
-from bulkhead.cli._selection import ALL_OR_ONE, all_or_one
+from bulkhead.cli.selection import ALL_OR_ONE, all_or_one
 from bulkhead.cli.session import connected
 from bulkhead.terminal.tasks import operation
 
@@ -44,14 +44,14 @@ def logs(
     app: str | None = None,
 ) -> int:
     """Show the logs of all hosts, merged by time."""
-    from bulkhead.config._journals import receivers
+    from bulkhead.config.monitoring import journal_receivers
     from bulkhead.operations.commands.logs.query import Options, hosts_of, query_of
     from bulkhead.operations.commands.logs.run import run
 
     options = Options(since, until, lines, grep, errors, request, pool, queue, unit, follow)
     with connected(select=all_or_one(app)) as (inventory, connections):
         query = query_of(inventory, options, time.time())
-        ring = receivers(inventory.everyone) if inventory.variables.get("journal_upload_enabled") else {}
+        ring = journal_receivers(inventory.everyone)
         copies = {sender: inventory.host(receiver) for sender, receiver in ring.items()}
         return run(connections, hosts_of(inventory, target, options), query, as_json=json, copies=copies)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.cli._selection import ONE, one
+from bulkhead.cli.selection import ONE, one
 from bulkhead.cli.session import session
 from bulkhead.terminal.tasks import operation
 

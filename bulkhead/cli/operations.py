@@ -5,7 +5,7 @@ from __future__ import annotations
 from invoke.context import Context
 
 from bulkhead.cli import lb
-from bulkhead.cli._selection import ALL_OR_ONE, ONE, all_or_one, one
+from bulkhead.cli.selection import ALL_OR_ONE, ONE, all_or_one, one
 from bulkhead.cli.session import connected, session
 from bulkhead.terminal.tasks import operation
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from invoke.context import Context
 
-from bulkhead.cli._selection import ALL_OR_ONE, all_or_one
+from bulkhead.cli.selection import ALL_OR_ONE, all_or_one
 from bulkhead.cli.session import connected, session
 from bulkhead.terminal.tasks import operation
 

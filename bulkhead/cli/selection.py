@@ -1,23 +1,26 @@
-"""The released interface to `--app`. Bulkhead's commands use _selection.py."""
+"""The two meanings of `--app`."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from invoke.collection import Collection
-
-from bulkhead.cli._selection import all_or_one, one
-from bulkhead.terminal import released
-
 if TYPE_CHECKING:
-    from bulkhead.config.inventory import Inventory
+    from bulkhead.config.inventory import Inventory, Select
+
+ONE = "The application, if the cluster has several."
+ALL_OR_ONE = "Only this application, if the cluster has several."
 
 
-def add_app_options(namespace: Collection) -> None:
-    """Has nothing to do, because commands declare the option."""
+def one(name: str | None) -> Select:
+    """For a command that must not guess its application."""
+
+    def choose(inventory: Inventory) -> Inventory:
+        if not name and inventory.has_several:
+            raise inventory.ambiguous("Add --app NAME to the command.")
+        return all_or_one(name)(inventory)
+
+    return choose
 
 
-def select(command: str, name: str | None, inventory: Inventory) -> Inventory:
-    selected = (one if command in released.OF_ONE_APPLICATION else all_or_one)(name)(inventory)
-    released.work_on_application(selected.command_line.application)
-    return selected
+def all_or_one(name: str | None) -> Select:
+    return lambda inventory: inventory.for_application(name) if name else inventory

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from bulkhead.cluster.connections import Connections
-    from bulkhead.config.inventory import Inventory, _Select
+    from bulkhead.config.inventory import Inventory, Select
     from bulkhead.operations.skeleton.operation import Operation
 
 
 @contextmanager
-def connected(command: str = "", *, select: _Select | None = None) -> Iterator[tuple[Inventory, Connections]]:
+def connected(command: str = "", *, select: Select | None = None) -> Iterator[tuple[Inventory, Connections]]:
     from bulkhead.cluster.connections import cluster
 
     with cluster(select) as (inventory, connections):
@@ -29,7 +29,7 @@ def connected(command: str = "", *, select: _Select | None = None) -> Iterator[t
 
 @contextmanager
 def session(
-    name: str, yes: bool, dry_run: bool, kind: str = "", *, select: _Select | None = None
+    name: str, yes: bool, dry_run: bool, kind: str = "", *, select: Select | None = None
 ) -> Iterator[tuple[Operation, Connections]]:
     """Yields the first two arguments of an operation's function."""
     from bulkhead.operations.skeleton.operation import Operation

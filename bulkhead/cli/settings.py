@@ -6,7 +6,7 @@ from invoke.collection import Collection
 from invoke.context import Context
 
 from bulkhead.cli import project
-from bulkhead.cli._selection import ONE, one
+from bulkhead.cli.selection import ONE, one
 from bulkhead.cli.session import session
 from bulkhead.terminal.tasks import operation
 
@@ -30,7 +30,7 @@ def _import(
     app: str | None = None,
 ) -> None:
     """Import the variables of an existing site."""
-    from bulkhead.projects.variables._run import operate
+    from bulkhead.projects.variables.run import operate
 
     operate(file, yes=yes, dry_run=dry_run, select=one(app))
 

@@ -7,7 +7,7 @@ import shlex
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.cli._selection import ONE, one
+from bulkhead.cli.selection import ONE, one
 from bulkhead.cli.session import session
 from bulkhead.terminal.tasks import operation
 
@@ -26,7 +26,7 @@ def import_(
     app: str | None = None,
 ) -> None:
     """Move existing uploads into the cluster's object store."""
-    from bulkhead.cluster._bucket import SourceBucket
+    from bulkhead.cluster.bucket import SourceBucket
     from bulkhead.config.backups import UploadsBucket
     from bulkhead.operations.commands.uploads import operate
     from bulkhead.projects.new import options

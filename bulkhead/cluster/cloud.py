@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
-from bulkhead.cluster.cloud_model import Change, HostKey, Instance, Part, Plan, Say, Site, Target
+from bulkhead.cluster.cloud_model import Change, HostKey, Instance, Plan, Say, Site, Target
 from bulkhead.config.backups import BackupPaths
 from bulkhead.config.cloud import Cloud
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.schema import plain
 from bulkhead.errors import SettingsError
-
-__all__ = ["Change", "HostKey", "Instance", "Part", "Plan", "Provider", "Site", "connect", "public_balancer"]
 
 
 class Provider(Protocol):

@@ -26,13 +26,11 @@ from fabric import Connection
 from bulkhead.cluster.ssh import (
     CONNECT_TIMEOUT_SECONDS,
     NO_SESSION,
-    UnknownKeyError,
     connect,
     message_of,
-    trust,
 )
-from bulkhead.cluster.ssh_settings import SshSettings, ssh_command, ssh_settings
-from bulkhead.config.inventory import Host, Inventory, _Select, load
+from bulkhead.cluster.ssh_settings import ssh_command
+from bulkhead.config.inventory import Host, Inventory, Select, load
 from bulkhead.errors import (
     CommandError,
     CutOffError,
@@ -43,20 +41,6 @@ from bulkhead.errors import (
     TimedOutError,
     UnreachableError,
 )
-
-__all__ = [
-    "Connections",
-    "Result",
-    "SshSettings",
-    "UnknownKeyError",
-    "answers_of",
-    "cluster",
-    "connect",
-    "map_hosts",
-    "ssh_command",
-    "ssh_settings",
-    "trust",
-]
 
 COMMAND_TIMEOUT_SECONDS = 60.0
 PARALLEL_HOSTS = 20
@@ -341,7 +325,7 @@ class Connections:
 
 
 @contextlib.contextmanager
-def cluster(select: _Select | None = None) -> Iterator[tuple[Inventory, Connections]]:
+def cluster(select: Select | None = None) -> Iterator[tuple[Inventory, Connections]]:
     """The inventory and the connections for one operation."""
     inventory = load(select)
     with Connections() as connections:

@@ -11,13 +11,12 @@ from typing import Any, Protocol
 
 from bulkhead.cluster import fencing
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.programs import REFUSED, Probe, last_line
+from bulkhead.cluster.programs import Probe, last_line
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.logins import operator_logins
 from bulkhead.errors import CommandError, FailedError, HostError
-from bulkhead.node.etcd_gateway import decode as decode
-from bulkhead.node.etcd_gateway import encode as encode
-from bulkhead.node.etcd_gateway import end_of as end_of
+from bulkhead.node.errors import REFUSED
+from bulkhead.node.etcd_gateway import encode, end_of
 
 LOGIN = "etcd_operator_password"
 PREFIX = "/bulkhead/"  # the keys that the operations' user can read and write

@@ -14,7 +14,7 @@ from rich.text import Text
 from bulkhead.cluster import ledger, lock
 from bulkhead.cluster.connections import Connections, cluster
 from bulkhead.cluster.etcd import Etcd, Store
-from bulkhead.config._command_line import CommandLine
+from bulkhead.config.command_line import CommandLine
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 
-from bulkhead.cluster.connections import ssh_settings
+from bulkhead.cluster.ssh_settings import ssh_settings
 from bulkhead.config.inventory import Host
 from bulkhead.config.places import project
 

@@ -23,10 +23,11 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from bulkhead.cluster import etcd
-from bulkhead.cluster.etcd import Call, Store, decode, encode, end_of
+from bulkhead.cluster.etcd import Call, Store
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.errors import Error, RefusedError
+from bulkhead.node.etcd_gateway import decode, encode, end_of
 
 FILE = "operations.jsonl"
 PREFIX = f"{etcd.PREFIX}ledger/"

@@ -22,7 +22,7 @@ from typing import Any
 from bulkhead import FORMAT
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections, Input, Result
-from bulkhead.cluster.etcd import PREFIX, Call, Etcd, SilentError, Store, decode, encode
+from bulkhead.cluster.etcd import PREFIX, Call, Etcd, SilentError, Store
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import (
     CommandError,
@@ -34,6 +34,7 @@ from bulkhead.errors import (
     RefusedError,
     SettingsError,
 )
+from bulkhead.node.etcd_gateway import decode, encode
 from bulkhead.terminal import screen, signals
 
 KEY = f"{PREFIX}lock"

@@ -17,8 +17,7 @@ from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Result
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.node import probes
-from bulkhead.node.errors import BUSY as BUSY
-from bulkhead.node.errors import REFUSED as REFUSED
+from bulkhead.node.errors import BUSY
 
 DIRECTORY = "/usr/local/lib/bulkhead"
 AS_POSTGRES = "cd / && runuser -u postgres -- python3 -"

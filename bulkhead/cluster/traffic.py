@@ -19,7 +19,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import Error
-from bulkhead.node.load_balancers.request_log import is_loss as is_loss
+from bulkhead.node.load_balancers.request_log import is_loss
 
 LIMIT_LINES = 100_000  # per load balancer and reading; the next reading continues there
 READ_SECONDS = 30.0  # longer than the program's own limit

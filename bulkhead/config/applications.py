@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from bulkhead.config._footprint import Footprint
+from bulkhead.config.footprint import Footprint
 
 Variables = Mapping[str, Any]
 
@@ -34,19 +34,6 @@ OPTIONS: Variables = {
     "builder_secrets": {},
     "valkey_data_megabytes": 64,
 }
-
-
-# These three are the released interface to Footprint.
-def suffix_of(description: Variables) -> str:
-    return Footprint.of(description).suffix
-
-
-def qualified(name: str, suffix: str) -> str:
-    return Footprint.of_suffix(suffix).pool(name)
-
-
-def vault_name(secret: str, suffix: str) -> str:
-    return Footprint.of_suffix(suffix).identifier(secret)
 
 
 def names(variables: Variables, *, removed: bool = False) -> list[str]:

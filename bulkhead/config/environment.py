@@ -9,8 +9,7 @@ from pydantic_core import PydanticCustomError
 
 from bulkhead.config.backups import BackupBucket, UploadsBucket
 from bulkhead.config.cloud import Cloud, ReleaseBucket
-from bulkhead.config.description.application import HeaderName
-from bulkhead.config.description.forms import ProjectPath, PublicName
+from bulkhead.config.description.forms import HeaderName, ProjectPath, PublicName
 from bulkhead.config.schema import Model, Name, NonNegative, Positive, Text, form
 from bulkhead.config.site import SiteLogin
 

@@ -12,7 +12,6 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Mapping
-from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from importlib.util import find_spec
@@ -20,11 +19,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from bulkhead.config import applications
-from bulkhead.config._command_line import CommandLine
-from bulkhead.config._footprint import Footprint
 from bulkhead.config.capacity.sizes import HostCapacity, nodes_of
+from bulkhead.config.command_line import CommandLine
 from bulkhead.config.description.defaults import beside, completed
 from bulkhead.config.description.derived_settings import has_own_database
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.places import FILES, INSTALLED, ansible_environment, ansible_inventory, project
 from bulkhead.config.sources.ansible_values import first_template, in_clear, is_secret, resolved
 from bulkhead.config.sources.kept_inventory import kept
@@ -286,9 +285,6 @@ class Inventory:
             hint="Correct it, then try again.",
         )
 
-    def groups_of(self, host: str) -> tuple[str, ...]:
-        return tuple(group for group, members in self.groups.items() if host in members)
-
 
 def moved_by_cloud(entry: Mapping[str, Any]) -> bool:
     """Whether load balancers in a cloud move this virtual IP by its API. Public ones without an
@@ -302,15 +298,14 @@ def store_of(inventory: Inventory | Host) -> Path:
 
 
 # Narrows the inventory to the application that a command works on.
-_Select = Callable[[Inventory], Inventory]
-# A released name, for callers that cannot pass `select`. Bulkhead never sets it.
-SELECT: ContextVar[_Select] = ContextVar("select", default=lambda whole: whole)
+Select = Callable[[Inventory], Inventory]
 
 
-def load(select: _Select | None = None) -> Inventory:
+def load(select: Select | None = None) -> Inventory:
     """Reads the inventory that ansible.cfg or ANSIBLE_INVENTORY names."""
     data = in_clear(kept(_run_ansible_inventory, FILES))
-    return (select or SELECT.get())(from_data(data, sources=_shown_sources()))
+    inventory = from_data(data, sources=_shown_sources())
+    return select(inventory) if select else inventory
 
 
 def load_environment(name: str) -> Inventory:

@@ -34,3 +34,9 @@ def targets_of(inventory: Inventory) -> set[tuple[str, str]]:
             groups[host], *(own.application for own in inventory.cluster.per_application)
         )
     }
+
+
+def journal_receivers(hosts: Iterable[str]) -> dict[str, str]:
+    """By sender. In a ring, each host stores one copy however large the cluster is."""
+    names = sorted(set(hosts) - {"localhost"})
+    return dict(zip(names, [*names[1:], *names[:1]], strict=True)) if len(names) > 1 else {}

@@ -33,13 +33,13 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from bulkhead.config import inventory
-from bulkhead.config.applications import PASSWORD, vault_name
+from bulkhead.config.applications import PASSWORD
 from bulkhead.config.description.application import parse
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.logins import LOGIN_SUFFIX, PREVIOUS
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets_file import SecretsFile, dump, in_clear
 from bulkhead.config.tiers import CONVERGE_ORDER, Secret
-from bulkhead.config.vault import is_vault as is_vault
 from bulkhead.errors import Error, SettingsError
 
 APPLICATION_SECRETS = "application_secrets"
@@ -68,7 +68,7 @@ def complete(
 ) -> dict[str, Any]:
     """The secrets with missing ones added. Existing values stay. `suffix` is the application's."""
     full = dict(present)
-    own = vault_name(APPLICATION_SECRETS, suffix)
+    own = Footprint.of_suffix(suffix).identifier(APPLICATION_SECRETS)
     if not isinstance(full.get(own) or {}, dict):
         raise SettingsError(
             f"{own} must be a mapping of names to values.",
@@ -77,7 +77,7 @@ def complete(
     for secret in SECRETS:
         if not full.get(secret.name):
             full[secret.name] = _GENERATORS[secret.kind](full, environment)
-    if suffix and not full.get(password := vault_name(PASSWORD, suffix)):
+    if suffix and not full.get(password := Footprint.of_suffix(suffix).identifier(PASSWORD)):
         full[password] = random_text(PASSWORD_LENGTH)
     values = dict(full.get(own) or {})
     for name in application_secrets:

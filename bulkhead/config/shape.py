@@ -8,7 +8,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from bulkhead.config.capacity.sizes import QUEUE_PARENT_MEGABYTES, SSH_LOOKUP_MEGABYTES
-from bulkhead.config.description.application import Application, Pool, parse
+from bulkhead.config.description.application import Application, parse
+from bulkhead.config.description.pools import Pool
 from bulkhead.config.filers import path_of
 from bulkhead.config.problem import Problem
 

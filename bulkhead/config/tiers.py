@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal, Protocol
 
-from bulkhead.config._footprint import APPLICATION_UNITS, Footprint
 from bulkhead.config.applications import has_cache
+from bulkhead.config.footprint import APPLICATION_UNITS, Footprint
 
 
 @dataclass(frozen=True)
@@ -373,11 +373,6 @@ def tiers_of(inventory: _Inventory, host_name: str) -> list[Tier]:
     return [
         tier for tier in CONVERGE_ORDER if any(host.name == host_name for host in inventory.hosts(tier.group))
     ]
-
-
-def unit_of(unit: str, suffix: str) -> str:
-    """The released interface to Footprint.unit."""
-    return Footprint.of_suffix(suffix).unit(unit)
 
 
 def application_units(units: Iterable[str], application: Mapping[str, Any]) -> list[str]:

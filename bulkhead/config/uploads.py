@@ -10,7 +10,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from bulkhead.config._footprint import Footprint
+from bulkhead.config.footprint import Footprint
 
 GROUP = "object_stores"
 COPIES = 3

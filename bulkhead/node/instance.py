@@ -3,6 +3,6 @@
 SUFFIX = ""  # or `-blog`: it ends the names of the application's files, sockets and units
 
 
-def _command_line(command: str) -> str:
+def command_line(command: str) -> str:
     """For hints. Hosts do not know whether the first application needs --app; the command then asks."""
     return f"bulkhead {command} --app {SUFFIX[1:]}" if SUFFIX else f"bulkhead {command}"

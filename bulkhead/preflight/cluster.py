@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any
 
-from bulkhead.config._command_line import CommandLine
 from bulkhead.config.capacity.sizes import HostCapacity, nodes_of
+from bulkhead.config.command_line import CommandLine
 from bulkhead.config.description.application import Application, parse
 from bulkhead.config.description.defaults import beside
 from bulkhead.config.environment import Volume

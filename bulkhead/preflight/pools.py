@@ -5,8 +5,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from bulkhead.config import backup_hosts
-from bulkhead.config.description.application import Application, HttpPool, Pool, Queue
+from bulkhead.config.description.application import Application
 from bulkhead.config.description.derived_settings import DERIVED
+from bulkhead.config.description.pools import HttpPool, Pool
+from bulkhead.config.description.queues import Queue
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.preflight.cluster import Cluster

@@ -3,7 +3,8 @@
 import re
 from collections.abc import Iterator
 
-from bulkhead.config.applications import PASSWORD, vault_name
+from bulkhead.config.applications import PASSWORD
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.problem import Problem
 from bulkhead.config.secrets import APPLICATION_SECRETS, SECRETS
 from bulkhead.preflight.cluster import Cluster
@@ -55,12 +56,16 @@ def _missing(cluster: Cluster) -> list[Problem]:
     application = cluster.application
     suffix = cluster.variable("application_suffix", "")
     if suffix:  # its passwords derive from one
-        missing = [vault_name(PASSWORD, suffix)] if "postgres_application_password" in missing else []
+        missing = (
+            [Footprint.of_suffix(suffix).identifier(PASSWORD)]
+            if "postgres_application_password" in missing
+            else []
+        )
     values = cluster.variable(APPLICATION_SECRETS, {})
     supplied: list[str] = []
     if application is not None and isinstance(values, dict) and not cluster.is_broken(APPLICATION_SECRETS):
         unset = [name for name in application.secrets if not values.get(name)]
-        missing += [f"{vault_name(APPLICATION_SECRETS, suffix)}.{name}" for name in unset]
+        missing += [f"{Footprint.of_suffix(suffix).identifier(APPLICATION_SECRETS)}.{name}" for name in unset]
         supplied = [name for name in unset if name in application.supplied_secrets]
     if not missing:
         return []

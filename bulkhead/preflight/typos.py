@@ -35,7 +35,7 @@ def typos(files: Iterable[Path], names: Iterable[str]) -> Iterator[Problem]:
     """`names`: known variables, besides the roles' defaults and the shared group_vars."""
     texts = {file: file.read_text(errors="replace") for file in files}
     known = {*names, *(f"ansible_{name}" for name in CONNECTION)}
-    known |= _defined_in("roles/*/defaults/*.yml") | _defined_in("inventories/shared/group_vars/*/*.yml")
+    known |= defined_in("roles/*/defaults/*.yml") | defined_in("inventories/shared/group_vars/*/*.yml")
     # An operator's own variable appears in a template, or is the value of a field that names a secret.
     uses = re.findall(r"(?s)\{[{%].*?[}%]\}|\b(?:key|secret): \w+", "\n".join(texts.values()))
     used = set(re.findall(r"\w+", " ".join(uses)))
@@ -56,7 +56,7 @@ def typos(files: Iterable[Path], names: Iterable[str]) -> Iterator[Problem]:
 
 
 @cache
-def _defined_in(pattern: str) -> frozenset[str]:
+def defined_in(pattern: str) -> frozenset[str]:
     """The variables of Bulkhead's files that match."""
     return frozenset(name for file in FILES.glob(pattern) for name in VARIABLE.findall(file.read_text()))
 

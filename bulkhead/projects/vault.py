@@ -14,7 +14,7 @@ from pathlib import Path
 
 from bulkhead.config import inventory, site
 from bulkhead.config.description.derived_settings import PROVIDED
-from bulkhead.config.inventory import _Select
+from bulkhead.config.inventory import Select
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets import APPLICATION_SECRETS
 from bulkhead.config.secrets_file import SecretsFile
@@ -32,7 +32,7 @@ def opened() -> SecretsFile:
     return file
 
 
-def set_secret(name: str, *, select: _Select | None = None) -> None:
+def set_secret(name: str, *, select: Select | None = None) -> None:
     name, equals, _ = name.partition("=")
     if equals:
         raise SettingsError(

@@ -9,11 +9,11 @@ from bulkhead.cluster.connections import cluster
 from bulkhead.terminal import screen
 
 if TYPE_CHECKING:
-    from bulkhead.config.inventory import _Select
+    from bulkhead.config.inventory import Select
     from bulkhead.status.report import View
 
 
-def see(select: _Select | None = None) -> View:
+def see(select: Select | None = None) -> View:
     """The current state of the cluster."""
     # Not above, because others import single modules of this package.
     from bulkhead.status.facts import gather
@@ -23,7 +23,7 @@ def see(select: _Select | None = None) -> View:
         return view(inventory, gather(inventory, connections))
 
 
-def run(*, as_json: bool = False, select: _Select | None = None) -> int:
+def run(*, as_json: bool = False, select: Select | None = None) -> int:
     """Shows the cluster; returns the exit code for its health (docs/operations.md)."""
     report = see(select)
     if as_json:

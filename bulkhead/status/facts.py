@@ -237,12 +237,6 @@ def _part_names(request: Request) -> list[str]:
     return [*EVERYWHERE, *(part.__name__ for part in request.parts), *firewall]
 
 
-def parts_of(inventory: Inventory, host: Host) -> tuple[list[str], list[str]]:
-    """The facts to collect on a host, and the services that must run there."""
-    request = _request_for(inventory, host)
-    return _part_names(request), request.services
-
-
 def _prepared(
     inventory: Inventory, host: Host, extra_parts: Sequence[str] = (), only: Collection[str] = ()
 ) -> Request:

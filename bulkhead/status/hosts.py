@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from bulkhead.cluster.connections import ssh_command
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import CATCH_UP_UNIT, TIERS
 from bulkhead.status import operations

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from bulkhead.cluster.connections import ssh_command
-from bulkhead.config._command_line import CommandLine
+from bulkhead.cluster.ssh_settings import ssh_command
+from bulkhead.config.command_line import CommandLine
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.status import codes
@@ -74,13 +74,6 @@ class Judge:
             return
         elif not any((other.code, other.what) == (finding.code, message) for other in self.findings):
             self.findings.append(finding)
-
-    def outage(self, what: str, hint: str) -> None:
-        """Deprecated, like wrong(): the finding has no code. Use report()."""
-        self.findings.append(Finding(True, what, hint))
-
-    def wrong(self, what: str, hint: str) -> None:
-        self.findings.append(Finding(False, what, hint))
 
     def late(self, nodes: list[HostFacts]) -> None:
         """Adds one finding for all hosts: if many time out, the cause is this machine or the network."""

@@ -15,7 +15,7 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from bulkhead.cluster.connections import Connections, cluster
-from bulkhead.config.inventory import Inventory, _Select
+from bulkhead.config.inventory import Inventory, Select
 from bulkhead.errors import RefusedError
 from bulkhead.status import hosts, logins, membership
 from bulkhead.status.facts import probe_hosts
@@ -85,7 +85,7 @@ def see(inventory: Inventory, connections: Connections) -> View:
     return view(inventory, Facts(seconds=time.monotonic() - started, nodes=nodes, answers={}))
 
 
-def run(*, as_json: bool = False, select: _Select | None = None) -> int:
+def run(*, as_json: bool = False, select: Select | None = None) -> int:
     """Shows the queues; returns the exit code for their health (docs/operations.md)."""
     with cluster(select) as (inventory, connections):
         report = see(inventory, connections)

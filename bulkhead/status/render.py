@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from rich.console import Console, Group, RenderableType
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from bulkhead.status import _causes
-from bulkhead.status.codes import NOTICE
+from bulkhead.status.codes import NOTICE, Code
 from bulkhead.status.judge import Finding
 from bulkhead.status.report import View
 from bulkhead.status.tiers.catalog import CATALOG
@@ -19,6 +20,15 @@ from bulkhead.status.widgets import (
     styled,
 )
 
+# Neither set has a finding with a remedy of its own, such as a promotion or a change of DNS.
+_OF_DEAD_HOST = {Code.host_endpoint_failing, Code.backup_failed, Code.wal_archive_lag}
+_OF_LOST_QUORUM = {
+    *(Code.ledger_unreachable, Code.service_awaits_quorum, Code.patroni_unregistered),
+    *(Code.postgres_no_sync_standby, Code.replication_stopped, Code.postgres_replica_misrouted),
+    *(Code.scheduler_inactive, Code.process_inactive, Code.cache_no_primary_etcd),
+    *(Code.endpoint_failing, Code.pool_down, Code.pool_degraded, Code.pool_errors, Code.path_failing),
+    *(Code.server_down, Code.worker_disconnected, Code.queue_no_consumer, Code.queue_no_quorum),
+}
 OF_APPLICATION = (
     "ADDRESSES",
     "TRAFFIC, LAST 5 MIN",
@@ -72,7 +82,7 @@ def verdict(findings: tuple[Finding, ...]) -> RenderableType:
     if not findings:
         return Text("\nHEALTHY", style="bold green")
     lines: list[RenderableType] = [Text(f"\n{headline(findings)}", style=BAD)]
-    causes, symptoms, others = _causes.split(findings)
+    causes, symptoms, others = _split_causes(findings)
     lines += (line for finding in causes for line in _finding(finding))
     if symptoms:
         lines.append(Text("   Likely symptoms:", style=QUIET))
@@ -96,7 +106,7 @@ def closing(findings: tuple[Finding, ...]) -> RenderableType:
 
 
 def headline(findings: tuple[Finding, ...]) -> str:
-    causes, _, others = _causes.split(findings)
+    causes, _, others = _split_causes(findings)
     problems = sum(not finding.late for finding in causes + others)
     if not problems:
         return "NO PROBLEMS FOUND, BUT SOME CHECKS TIMED OUT"
@@ -112,3 +122,18 @@ def _finding(finding: Finding) -> list[RenderableType]:
     grid.add_row(styled(mark, style), styled(finding.what))
     # A command stays on one line, however long, so that it can be copied.
     return [grid, Text(f"   {finding.hint}", style="cyan", no_wrap=True, overflow="ignore")]
+
+
+def _split_causes(findings: Sequence[Finding]) -> tuple[list[Finding], list[Finding], list[Finding]]:
+    """The causes, their likely symptoms, and all other findings."""
+    dead = [finding for finding in findings if finding.code == Code.host_unreachable.name]
+    quorum = [finding for finding in findings if dead and finding.code == Code.etcd_no_quorum.name]
+    hosts = {finding.subject for finding in dead}
+
+    def is_symptom(finding: Finding) -> bool:
+        if any(code.name == finding.code for code in _OF_DEAD_HOST):
+            return finding.subject in hosts
+        return bool(quorum) and any(code.name == finding.code for code in _OF_LOST_QUORUM)
+
+    causes, symptoms = dead + quorum, list(filter(is_symptom, findings))
+    return causes, symptoms, [finding for finding in findings if finding not in causes + symptoms]

@@ -9,8 +9,6 @@ import sys
 from collections.abc import Iterator
 from typing import Any, TextIO
 
-from bulkhead.terminal import released
-
 # Commands in printed hints. The lab has its own, and `new` and `app.inspect` have no environment.
 _COMMAND = re.compile(r"\bbulkhead (?!lab\.|new\b|app\.inspect|--)(?=[a-z]+(?:\.[a-z]+)?\b)")
 _environment: str | None = None
@@ -25,7 +23,6 @@ def work_on(environment: str) -> None:
 def typed_again(text: str, environment: str | None = None) -> str:
     """Adds `--environment` to the commands in the text. Default: the environment of `work_on`."""
     name = environment or _environment
-    text = released.with_application(text, released._application)
     return _COMMAND.sub(f"bulkhead --environment {name} ", text) if name else text
 
 

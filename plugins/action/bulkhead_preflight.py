@@ -34,11 +34,11 @@ from bulkhead.config.sources.inventory_files import own_files
 from bulkhead.config.tiers import TIERS
 from bulkhead.node.probes.converged import digest
 from bulkhead.preflight import play_inputs
-from bulkhead.preflight._scopes import Scopes
 from bulkhead.preflight.applications import entries
 from bulkhead.preflight.check import check
 from bulkhead.preflight.cluster import Cluster
 from bulkhead.preflight.plays import Play, plays_of, read_yaml
+from bulkhead.preflight.scopes import Scopes
 from bulkhead.preflight.typos import typos
 
 try:

@@ -8,8 +8,8 @@ from typing import Any
 from jinja2 import pass_context
 
 from bulkhead.config import applications
-from bulkhead.config._footprint import Footprint
 from bulkhead.config.description.defaults import completed
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.schema import plain
 from bulkhead.config.tiers import application_units
 

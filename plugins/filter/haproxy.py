@@ -13,8 +13,8 @@ from typing import Any
 
 from ansible.errors import AnsibleFilterError
 
-from bulkhead.config.applications import qualified, suffix_of
 from bulkhead.config.capacity.balancing import haproxy_internal_connections, haproxy_max_connections
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.tiers import TIERS
 from bulkhead.node.application.health import host_header
 from bulkhead.preflight.certificates import problems_of_pair
@@ -42,7 +42,7 @@ def haproxy_pools(application: Mapping[str, Any], servers: Sequence[Mapping[str,
     health = application.get("health") or {}
     return [
         {
-            "name": qualified(name, suffix_of(application)),
+            "name": Footprint.of(application).pool(name),
             "kind": pool["kind"],
             "listen_port": pool.get("listen_port"),
             "routes": [_without_nulls(route) for route in pool.get("routes") or []],

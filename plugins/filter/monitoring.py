@@ -11,9 +11,8 @@ from ansible.errors import AnsibleFilterError
 from jinja2 import pass_context
 
 from bulkhead.config import alert_rules
-from bulkhead.config._journals import receivers
 from bulkhead.config.applications import descriptions
-from bulkhead.config.monitoring import RECEIVERS, endpoints_of
+from bulkhead.config.monitoring import RECEIVERS, endpoints_of, journal_receivers
 from bulkhead.config.receivers import Receivers
 from bulkhead.config.schema import plain, problems_with
 from bulkhead.config.shape import node_servers
@@ -104,5 +103,6 @@ class FilterModule:
             certificate_name,
             rule_files,
             with_receiver_defaults,
+            journal_receivers,
         )
-        return {function.__name__: function for function in filters} | {"journal_receivers": receivers}
+        return {function.__name__: function for function in filters}

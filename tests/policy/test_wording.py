@@ -16,13 +16,12 @@ REPLACEMENTS = {
     "one after the other": "one at a time, rolling",
     "type `bulkhead": "run `bulkhead",
 }
-# Released names stay valid as code: in backticks, imports, calls, attributes, fields, keywords and keys.
-RELEASED = re.compile(
+# The words stay valid as code: in backticks, imports, calls, attributes, fields, keywords and keys.
+CODE = re.compile(
     r"`\w+=?`|^ *from \S+ import .*|[./]\w+|\w+[(=]|^ +mends: |\bTimetable\b|\"(mends?|the way back)\"",
 )
 EXEMPT = (
     "tests/policy/test_wording.py",
-    "tests/unit/core/released_names",
     "lab/image/setup",  # editing even a comment rebuilds every lab image
 )
 
@@ -30,7 +29,7 @@ EXEMPT = (
 def dialect_in(line: str) -> list[str]:
     """What to write instead, for each word of the line that is dialect."""
     test_name = re.match(r"def test_(\w+)", line)
-    prose = test_name[1].replace("_", " ") if test_name else RELEASED.sub("", line)
+    prose = test_name[1].replace("_", " ") if test_name else CODE.sub("", line)
     return [better for word, better in REPLACEMENTS.items() if re.search(rf"\b{word}\b", prose, re.I)]
 
 
@@ -41,12 +40,11 @@ def dialect_in(line: str) -> list[str]:
         ("Commands on a timetable.", True),
         ("def test_host_is_made_anew() -> None:", True),
         ("We recommend the amended settings.", False),
-        ('@renamed(mend="hint")', False),
         ("The key `mend` is deprecated.", False),
         ("from bulkhead.node.application.timetable import timetable", False),
     ],
 )
-def test_dialect_is_detected_but_released_names_are_not(line: str, is_dialect: bool) -> None:
+def test_dialect_is_detected_but_code_is_not(line: str, is_dialect: bool) -> None:
     assert bool(dialect_in(line)) is is_dialect
 
 
@@ -57,7 +55,7 @@ def test_source_and_docs_have_no_dialect() -> None:
         cwd=ROOT,
         capture_output=True,
         text=True,
-        check=True,  # the released names always match
+        check=True,  # the JSON field `mend` always matches
     ).stdout
     offenders = [
         f"{path}:{number}: write {better}"

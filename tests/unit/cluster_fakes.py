@@ -6,6 +6,7 @@ from typing import Any
 
 from bulkhead.cluster import haproxy, patroni, rabbitmq
 from bulkhead.config.inventory import Inventory, from_data
+from bulkhead.status.facts import _part_names, _request_for
 from bulkhead.status.host_facts import Etcd, Facts, HostFacts, Release
 from bulkhead.status.outside import Answer
 
@@ -246,3 +247,9 @@ def facts(hosts: Mapping[str, list[str]] = HOSTS, **changes: HostFacts) -> Facts
 
 def gone(name: str) -> HostFacts:
     return HostFacts(host=name, unreachable="no SSH session with 192.0.2.1:22 (no answer in time).")
+
+
+def parts_of(environment, host):
+    """The facts that `status` collects on a host, and the services that must run there."""
+    request = _request_for(environment, host)
+    return _part_names(request), request.services

@@ -9,7 +9,6 @@ from typing import Annotated, Any, Literal
 from pydantic import Field, ValidationError, model_validator
 from pydantic_core import PydanticCustomError
 
-from bulkhead.config._footprint import Footprint
 from bulkhead.config.capacity.sizes import Nodes, unknown
 from bulkhead.config.description.checks import Checks
 from bulkhead.config.description.defaults import completed
@@ -17,12 +16,8 @@ from bulkhead.config.description.files import FilesDirectory, Media, Static
 from bulkhead.config.description.forms import (
     Collation,
     Command,
-    CronTime,
     ExtensionName,
     GitRef,
-    HeaderName,
-    HeaderValue,
-    HostName,
     PackageName,
     ProjectPath,
     PythonVersion,
@@ -35,39 +30,12 @@ from bulkhead.config.description.forms import (
     WsgiEntry,
 )
 from bulkhead.config.description.frontends import Frontend
-from bulkhead.config.description.pools import Header, HttpPool, Pool, Route, Ssh, TcpPool, one_pool
+from bulkhead.config.description.pools import HttpPool, Pool, Ssh, TcpPool, one_pool
 from bulkhead.config.description.processes import Process, Timer
 from bulkhead.config.description.queues import Queue, Schedule
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.problem import Origin, Problem, origin_unknown
 from bulkhead.config.schema import Model, Name, NonNegative, plain, problems_of
-
-__all__ = [
-    "Application",
-    "Command",
-    "CronTime",
-    "Header",
-    "HeaderName",
-    "HeaderValue",
-    "Health",
-    "HostName",
-    "HttpPool",
-    "Media",
-    "PackageName",
-    "Pool",
-    "Process",
-    "Queue",
-    "RelativePath",
-    "Route",
-    "Schedule",
-    "Ssh",
-    "Static",
-    "TcpPool",
-    "Timer",
-    "UrlPath",
-    "VariableName",
-    "WsgiEntry",
-    "parse",
-]
 
 # Sections whose entries are validated individually.
 BY_NAME = ("pools", "queues", "schedules", "processes", "timers")

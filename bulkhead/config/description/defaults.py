@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from bulkhead.config._footprint import Footprint
 from bulkhead.config.capacity.sizes import HostCapacity, Nodes, shared, sized, unknown
+from bulkhead.config.footprint import Footprint
 
 # Timeouts, each of which must be longer than the previous one.
 POOL_TIMES = {"timeout_seconds": 30, "server_timeout_seconds": 35, "drain_deadline_seconds": 60}

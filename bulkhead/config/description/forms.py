@@ -61,8 +61,3 @@ CronTime = Annotated[
 Command = Annotated[tuple[Text, ...], Field(min_length=1)]
 
 _URL = re.compile(r"(https?|ssh|git|file)://.+|[\w.-]+@[\w.-]+:(?!//).+", re.IGNORECASE)
-
-
-def is_git_url(source: str) -> bool:
-    """Whether the source is a Git repository's URL (also `git@host:path`), not a directory."""
-    return _URL.fullmatch(source) is not None

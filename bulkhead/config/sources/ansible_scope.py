@@ -5,7 +5,7 @@ from ansible.template import trust_as_template
 from bulkhead.config.applications import OVERLAY, SCOPE
 
 # In preflight: a function that returns the variables of an application, some of them evaluated.
-_VARIABLES_OF = "__variables_of"
+VARIABLES_OF = "__variables_of"
 
 
 def scope(name: str) -> dict[str, str]:

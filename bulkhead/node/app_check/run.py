@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bulkhead.node.app_check import _database, _env_files, _tasks, _trials, addresses, exposure, state
+from bulkhead.node.app_check import addresses, database, exposure, state, tasks, trials, variables
 from bulkhead.node.app_check.model import Finding, Site
 from bulkhead.node.app_check.variables import Reads
 from bulkhead.node.release import settings_check
@@ -22,7 +22,7 @@ RULES = (
         state.storage,
     ),
     *(addresses.mail, exposure.development, exposure.open_permissions, exposure.django_checks),
-    *(_tasks.tasks, _database.own_url, _database.current_site),
+    *(tasks.tasks, database.own_url, database.current_site),
 )
 MIN_SECRET_LENGTH = 8  # a shorter value would also match ordinary words
 
@@ -31,7 +31,7 @@ def findings(settings: Any, reads: Reads, cluster: Mapping[str, Any]) -> Iterato
     basic = [Finding(*problem, is_certain=True) for problem in settings_check.problems(settings)]
     yield from basic
     yield from reads.findings()
-    yield from _env_files.findings(settings_check.GIVEN, reads.names)
+    yield from variables.from_env_files(settings_check.GIVEN, reads.names)
     values = {name: value for name, value in vars(settings._wrapped).items() if name.isupper()}
     site = Site(values, vars(sys.modules["django.conf.global_settings"]), settings_check.GIVEN, **cluster)
     reported = {finding.setting for finding in basic}
@@ -66,10 +66,10 @@ def main(entry: str, request: Mapping[str, Any]) -> None:
         problems = [{name: redacted(field) for name, field in row._asdict().items()} for row in rows]
         result: dict[str, object] = {"problems": problems, "variables": sorted(reads.names)}
         if "migrations" in extras and settings is not None:
-            result["migrations"] = _database.pending_migrations()
+            result["migrations"] = database.pending_migrations()
         if "trials" in extras:
-            trials = _trials.results(extras["trials"]) if settings is not None else []
-            result["trials"] = [row | {"error": str(redacted(row["error"]))[:300]} for row in trials]
+            tried = trials.results(extras["trials"]) if settings is not None else []
+            result["trials"] = [row | {"error": str(redacted(row["error"]))[:300]} for row in tried]
         return result
 
     settings_check.print_and_exit(report)

@@ -20,13 +20,10 @@ from bulkhead.node.application import error_log, task_signals
 from bulkhead.node.application.release_gate import (
     divide,
     is_current,
-    replace_retired,
     report_accepting,
     require_hooks,
     retire,
 )
-
-__all__ = ["ReleaseWorker", "replace_retired"]
 
 CONNECTION_HEADER = "X-BULKHEAD-CONNECTION"
 PROBE_VARIABLE = "HTTP_X_BULKHEAD_PROBE"  # from a deploy (probes/pinned.py)

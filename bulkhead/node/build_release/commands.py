@@ -22,9 +22,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node._disk import deploy_reserve_bytes, require_reserve, watched
 from bulkhead.node.build_release.release import build, lock, python_version
 from bulkhead.node.build_release.steps import say, shown
+from bulkhead.node.disks.budget import deploy_reserve_bytes, require_reserve, watched
 from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
 

@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from bulkhead.node.build_release import _origins
+from bulkhead.node.build_release import origins
 from bulkhead.node.build_release.hints import of_packages
 from bulkhead.node.build_release.locks import ORIGIN, Lock
 from bulkhead.node.build_release.steps import run
@@ -39,7 +39,7 @@ def cached_environment(
         command += ["--no-compile", "--use-pep517"]
         # pip takes hashes for all requirements or for none.
         for name, lines, arguments in (
-            ("hashed", _origins.with_origins(lock, environment), ["--require-hashes"]),
+            ("hashed", origins.with_origins(lock, environment), ["--require-hashes"]),
             ("direct", lock.direct, []),
         ):
             for index in dict.fromkeys(line.partition(ORIGIN)[2] for line in lines):
@@ -49,7 +49,7 @@ def cached_environment(
                     # tools does not read the file, so it gets the usual indexes from the environment.
                     options.append(f"--index-url {index}")
                     usual = _usual_indexes(pip(home, python), environment)
-                    variables["PIP_EXTRA_INDEX_URL"] = " ".join([usual, *_origins.indexes(lock)])
+                    variables["PIP_EXTRA_INDEX_URL"] = " ".join([usual, *origins.indexes(lock)])
                 file = cached / f"{name}.txt"
                 group = [line for line in lines if line.partition(ORIGIN)[2] == index]
                 file.write_text("\n".join([*options, *group, ""]))

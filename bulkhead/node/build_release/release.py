@@ -23,11 +23,6 @@ from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
 
 APPLICATIONS = Path("/srv")
-# A released name. It packs a tree into one frame; builds use archive.pack().
-PACK = (
-    f"tar --create --sort=name --mtime=@{EPOCH} --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX "
-    '--format=gnu --directory="$1" "$2" | zstd --quiet --force -6 -T0 -o "$3"'
-)
 
 
 def build(order: Mapping[str, Any]) -> dict[str, Any]:

@@ -18,11 +18,11 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node._disk import reserve_bytes
 from bulkhead.node.database_restore import host
 from bulkhead.node.database_restore.catalog import Catalog
 from bulkhead.node.database_restore.host import HostError, psql
 from bulkhead.node.database_restore.place import CLUSTER, SETTINGS, WORK, Place, RestoreOrder
+from bulkhead.node.disks.budget import reserve_bytes
 from bulkhead.node.files import replace
 from bulkhead.node.postgres_backup.repository import configured
 from bulkhead.node.postgres_backup.timelines import History, position_of, timeline_of

@@ -11,9 +11,9 @@ import time
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node._disk import reserve_bytes
 from bulkhead.node.database_restore.catalog import Catalog, send_waiting
 from bulkhead.node.database_restore.place import Place
+from bulkhead.node.disks.budget import reserve_bytes
 from bulkhead.node.postgres_backup import repository
 from bulkhead.node.postgres_backup.archive import Segments, complete, send_histories
 from bulkhead.node.postgres_backup.repository import BackupError

@@ -34,7 +34,7 @@ import psycopg2
 import yaml
 
 from bulkhead.node.database_restore.patroni_state import RESTORED_TIMELINE
-from bulkhead.node.databases._shutdown_guard import ShutdownGuard
+from bulkhead.node.databases.shutdown_guard import ShutdownGuard
 from bulkhead.node.databases.wal_guard import MEGABYTE, WalGuard
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode
 from bulkhead.node.files import replace

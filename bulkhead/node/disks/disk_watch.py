@@ -12,7 +12,7 @@ import threading
 import time
 from typing import NoReturn
 
-from bulkhead.node._disk import DISK_STATE, MEGABYTE, reserve_bytes, room_bytes
+from bulkhead.node.disks.budget import DISK_STATE, MEGABYTE, reserve_bytes, room_bytes
 from bulkhead.node.files import replace
 from bulkhead.node.processes import capture
 

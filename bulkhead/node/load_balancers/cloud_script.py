@@ -6,7 +6,6 @@ import json
 from pathlib import Path
 
 from bulkhead.node.load_balancers.cloud import CloudAddress, CloudError
-from bulkhead.node.load_balancers.hooks import LONGEST_MESSAGE as LONGEST_MESSAGE
 from bulkhead.node.load_balancers.hooks import run_hook
 
 SCRIPT = Path("/etc/keepalived/floating-ip")

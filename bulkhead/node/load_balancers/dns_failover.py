@@ -18,7 +18,6 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from bulkhead.node.files import replace
-from bulkhead.node.load_balancers import dns_records
 from bulkhead.node.load_balancers.dns_records import Schedule, Verdicts, reconcile
 from bulkhead.node.load_balancers.hooks import run_hook
 from bulkhead.node.load_balancers.probe import DNS_STATE
@@ -30,7 +29,6 @@ POLL_SECONDS = 2
 UP, DOWN, DRAINED = "up", "down", "drained"
 # How long a state must last before it counts. A restart of HAProxy or a few lost packets change nothing.
 STABLE_SECONDS = {UP: 20, DOWN: 12, DRAINED: 0}
-REFRESH_SECONDS, RETRY_SECONDS = dns_records.REFRESH_SECONDS, dns_records.RETRY_SECONDS  # released here
 UNKNOWN: dict[str, Any] = {"published": None, "ttl": 0, "error": ""}
 _BLOCKED_ROUNDS = 3  # in a single round, a host may recover between its two checks
 _BLOCKED = (

@@ -17,16 +17,7 @@ from typing import Any
 
 from bulkhead.node.files import replace
 from bulkhead.node.instance import SUFFIX
-from bulkhead.node.metrics import (
-    _disk_budget,
-    _updates,
-    application,
-    backups,
-    hosts,
-    operations,
-    queues,
-    volumes,
-)
+from bulkhead.node.metrics import application, backups, hosts, operations, queues, volumes
 from bulkhead.node.metrics.gauges import Sample, gauge, render
 from bulkhead.node.probing import LIMIT
 
@@ -44,14 +35,14 @@ def available() -> dict[str, tuple[Collect, int]]:
     return {
         "units": (hosts.units, 30),
         "certificates": (hosts.certificates, 60),
-        "updates": (_updates.collect, 300),
+        "updates": (hosts.updates, 300),
         "acme": (hosts.acme, 60),
         "vips": (hosts.vips, 15),
         "own_address": (hosts.own_address, 60),
         "cache": (hosts.cache, 15),
         "object_store": (hosts.object_store, 30),
         "database_space": (hosts.database_space, 15),
-        "disk_budget": (_disk_budget.collect, 15),
+        "disk_budget": (hosts.disk_budget, 15),
         "pools": (application.pools, 60),
         "endpoints": (application.endpoints, 15),
         "release": (application.release, 30),

@@ -6,18 +6,25 @@ import functools
 import glob
 import ipaddress
 import json
+import os
+import shutil
 import ssl
+import time
 from collections.abc import Iterator
 
 from bulkhead.node.caches.valkey import StoppedError, Valkey
 from bulkhead.node.caches.valkey_member import SETTINGS as VALKEY_SETTINGS
+from bulkhead.node.disks.budget import protected_paths, reserve_bytes, room_bytes
 from bulkhead.node.load_balancers import hand_over, probe
 from bulkhead.node.metrics.gauges import Sample, gauge
 from bulkhead.node.object_stores import probe as garage
 from bulkhead.node.probes import node
 from bulkhead.node.probing import Settings
 from bulkhead.node.processes import capture
+from bulkhead.node.updates import APT_STATE, is_restartable, outdated_units, pending, reboot_reasons
 
+# The service starts during a boot or a converge, which apt would slow down.
+_NOT_BEFORE = time.monotonic() + 120
 DATABASE_DIRECTORIES = ("/var/lib/postgresql/*/*", "/var/lib/postgresql/*/*/pg_wal")
 
 
@@ -102,3 +109,29 @@ def object_store(settings: Settings) -> Iterator[Sample]:
 def database_space(_settings: Settings) -> Iterator[Sample]:
     if paths := [path for pattern in DATABASE_DIRECTORIES for path in glob.glob(pattern)]:
         yield gauge("database_free_bytes", min(node.usage(path)["space"]["free"] for path in paths))
+
+
+def disk_budget(_settings: Settings) -> Iterator[Sample]:
+    """Names each file system by a directory, because this service's sandbox has other mount points."""
+    paths = {os.stat(path).st_dev: path for path in reversed(protected_paths())}
+    for path in paths.values():
+        if reserve_bytes(path):
+            yield gauge("disk_room_bytes", room_bytes(path), path=path)
+            yield gauge("disk_size_bytes", shutil.disk_usage(path).total, path=path)
+
+
+def updates(_settings: Settings) -> Iterator[Sample]:
+    if time.monotonic() < _NOT_BEFORE:
+        return
+    state = tuple(path.stat().st_mtime_ns for path in APT_STATE if path.exists())
+    for package in _security_updates(state):
+        yield gauge("patch_pending", 1, name=f"update of {package}")
+    if reboot_reasons():
+        yield gauge("patch_pending", 1, name="reboot")
+    elif any(map(is_restartable, outdated_units())):
+        yield gauge("patch_pending", 1, name="restart of services")
+
+
+@functools.lru_cache(maxsize=1)
+def _security_updates(_apt_state: tuple[int, ...]) -> list[str]:
+    return [update.name for update in pending() if update.security]

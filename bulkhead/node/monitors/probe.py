@@ -7,7 +7,7 @@ import time
 import urllib.parse
 from typing import Any
 
-from bulkhead.node.probing import Settings, ask, fetch
+from bulkhead.node.probing import Settings, ask, fetch, output
 
 
 def prometheus(settings: Settings) -> dict[str, Any]:
@@ -62,3 +62,10 @@ def alertmanager(settings: Settings) -> dict[str, Any]:
         "heartbeats": len(ask(settings, 9093, "/api/v2/alerts?filter=alertname%3DHeartbeat")),
         "silences": ask(settings, 9093, "/api/v2/silences"),
     }
+
+
+def uploads_journal(_settings: Settings) -> bool:
+    """The upload keeps its connection open, and this probe's own login has just given it entries to send."""
+    return bool(
+        output("ss", "--no-header", "--tcp", "--numeric", "state", "established", "dport", "19532").strip()
+    )

@@ -11,8 +11,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node._disk import ReserveError
-from bulkhead.node.object_stores._names import SPLIT, key_of, path_of
+from bulkhead.node.disks.budget import ReserveError
+from bulkhead.node.object_stores.names import SPLIT, key_of, path_of
 
 LOCAL_PORT = 3903
 REMOTE = ":s3:uploads"

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from bulkhead.node.errors import REFUSED, Refusal
 from bulkhead.node.files import replace
-from bulkhead.node.instance import _command_line
+from bulkhead.node.instance import command_line
 from bulkhead.node.object_stores import setup, watch
 from bulkhead.node.object_stores.bucket import Bucket
 from bulkhead.node.object_stores.garage import ALONE, Garage, GarageError
@@ -190,5 +190,5 @@ def import_files(garage: Garage, directory: Path, *, is_live: bool) -> None:
 
 def require_imported(directory: Path) -> None:
     if not IMPORTED.exists() and any(files for _, _, files in os.walk(directory)):
-        hint = _command_line("uploads.import")
+        hint = command_line("uploads.import")
         raise Refusal(f"{directory} has uploads that the object store lacks; run: {hint}")

@@ -18,22 +18,10 @@ from bulkhead.node.postgres_backup.repository import Repository
 from bulkhead.node.postgres_backup.timelines import (
     HISTORY_FILE,
     PER_DIRECTORY,
-    SEGMENT,
     History,
     number_of,
     timeline_of,
 )
-
-__all__ = [
-    "PER_DIRECTORY",
-    "SEGMENT",
-    "Archive",
-    "Segments",
-    "complete",
-    "lost_since",
-    "missing",
-    "number_of",
-]
 
 
 class Archive:

@@ -17,7 +17,7 @@ from typing import Any
 import psycopg2
 from psycopg2 import sql
 
-from bulkhead.node._disk import reserve_bytes
+from bulkhead.node.disks.budget import reserve_bytes
 from bulkhead.node.files import replace
 
 LIVE_SOCKET = "/run/postgresql"

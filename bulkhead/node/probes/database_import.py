@@ -13,7 +13,6 @@ from typing import Any
 import psycopg2
 from psycopg2.extensions import parse_dsn
 
-from bulkhead.node._disk import room_bytes
 from bulkhead.node.database_import.compare import compare
 from bulkhead.node.database_import.finish import finish, tidy
 from bulkhead.node.database_import.look import inspect, progress
@@ -22,6 +21,7 @@ from bulkhead.node.database_import.pair import CONNECT_SECONDS, OURS, Late, Refu
 from bulkhead.node.database_import.schema import require_same_schema
 from bulkhead.node.database_import.start import complete, start
 from bulkhead.node.database_import.switch import hand_over, reopen, settle
+from bulkhead.node.disks.budget import room_bytes
 from bulkhead.node.errors import REFUSED
 
 DATA = "/var/lib/postgresql"

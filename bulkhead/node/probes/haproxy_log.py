@@ -14,8 +14,7 @@ from collections.abc import Generator
 from typing import Any
 
 from bulkhead.node.load_balancers import request_log
-from bulkhead.node.load_balancers.request_log import POOL as POOL
-from bulkhead.node.load_balancers.request_log import milliseconds as milliseconds
+from bulkhead.node.load_balancers.request_log import milliseconds
 
 READ_SECONDS = 8.0  # then it returns what it has, and the next reading continues
 LIMIT_SECONDS = 20  # of a journalctl that hangs

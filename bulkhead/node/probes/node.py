@@ -25,7 +25,7 @@ import time
 import urllib.parse
 from typing import Any
 
-from bulkhead.node._disk import DISK_STATE, reserve_bytes
+from bulkhead.node.disks.budget import DISK_STATE, reserve_bytes
 from bulkhead.node.files import replace
 from bulkhead.node.probing import LIMIT, PKI, Settings, output
 

@@ -3,9 +3,7 @@
 import json
 from dataclasses import asdict
 
-from bulkhead.node.updates import NEVER_RESTARTED, is_restartable, outdated_units, pending, reboot_reasons
-
-__all__ = ["NEVER_RESTARTED", "is_restartable"]  # released under this module's name
+from bulkhead.node.updates import is_restartable, outdated_units, pending, reboot_reasons
 
 if __name__ == "__main__":
     units = list(filter(is_restartable, outdated_units()))

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import IO, Any, TextIO
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.instance import _command_line
+from bulkhead.node.instance import command_line
 from bulkhead.node.release import marks, settings
 from bulkhead.node.release.host import ApplicationHost
 
@@ -51,7 +51,7 @@ def as_application(
 def run(node: ApplicationHost, arguments: Sequence[str]) -> int:
     """Runs a command in the current release and returns its exit code."""
     if node.current is None:
-        hint = _command_line("deploy")
+        hint = command_line("deploy")
         raise Refusal(f"no release is in service here, so no command can run in it; run: {hint}")
     if marks.load(node, marks.PENDING):
         raise Refusal("this host has missed a deploy, and has not caught up yet; run: bulkhead status")

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from bulkhead.node.errors import Busy, Refusal
-from bulkhead.node.instance import SUFFIX, _command_line
+from bulkhead.node.instance import SUFFIX, command_line
 from bulkhead.node.release import systemd
 from bulkhead.node.release.services import TYPES, Service
 from bulkhead.node.release.timers import Timer
@@ -107,7 +107,7 @@ class ApplicationHost:
         record = self.record(release)
         if not record:
             installed = ", ".join(self.installed()) or "none"
-            hint = _command_line("deploy")
+            hint = command_line("deploy")
             raise Refusal(f"release {release} is not on this host (installed: {installed}); run: {hint}")
         return record
 

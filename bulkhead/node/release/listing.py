@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Sequence
 from typing import Any
 
-from bulkhead.node._disk import deploy_reserve_bytes
+from bulkhead.node.disks.budget import deploy_reserve_bytes
 from bulkhead.node.release import host, marks, settings, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import KINDS

@@ -11,7 +11,7 @@ import subprocess
 import time
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.instance import _command_line
+from bulkhead.node.instance import command_line
 from bulkhead.node.platforms import this_platform
 from bulkhead.node.processes import capture
 from bulkhead.node.release import links, packages, static
@@ -38,7 +38,7 @@ def receive(node: ApplicationHost, release: str, sha256: str, archive: str, head
     if actual != expected:
         raise Refusal(
             f"{archive} has sha256 {actual}, expected {expected}: it was corrupted or replaced in transit; "
-            f"remove it from the release store and run: {_command_line('deploy')}"
+            f"remove it from the release store and run: {command_line('deploy')}"
         )
     install(node, release, sha256, archive, is_head=bool(head_sha256))
     pathlib.Path(archive).unlink()

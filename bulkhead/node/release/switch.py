@@ -8,7 +8,7 @@ from collections.abc import Collection
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import sync_directory
-from bulkhead.node.instance import _command_line
+from bulkhead.node.instance import command_line
 from bulkhead.node.release import host, marks, remove, services, settings, slices, static, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.reload import reload
@@ -40,7 +40,7 @@ def switch(
     if sha256 and record["sha256"] != sha256:
         raise Refusal(
             f"release {release} on this host came from sha256 {record['sha256']}, "
-            f"expected {sha256}; run: {_command_line('deploy')}"
+            f"expected {sha256}; run: {command_line('deploy')}"
         )
     before = node.current
     if before == release:

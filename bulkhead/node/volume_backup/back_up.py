@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from bulkhead.node._disk import ReserveError, require_reserve, watched
+from bulkhead.node.disks.budget import ReserveError, require_reserve, watched
 from bulkhead.node.files import is_mounted
 from bulkhead.node.postgres_backup.plan import DAY_SECONDS, last_due
-from bulkhead.node.volume_backup import _standby, history, references, state
+from bulkhead.node.volume_backup import history, references, standby, state
 from bulkhead.node.volume_backup.restic import RESTORED, Restic, ResticError, Snapshot
 from bulkhead.node.volume_backup.settings import Settings, Store, Volume
 
@@ -41,7 +41,7 @@ def due(settings: Settings) -> bool:
     """Backs up the volumes whose daily backup is due. Returns whether all succeeded."""
     succeeded = True
     for volume in settings.volumes:
-        if (volume.standby_for or volume.paired) and not _standby.take_turn(settings, volume):
+        if (volume.standby_for or volume.paired) and not standby.take_turn(settings, volume):
             continue
         cutoff = last_due(time.time(), settings.hour, volume.id)
         saved = state.read(volume.id)
@@ -77,7 +77,7 @@ def _missing(settings: Settings) -> list[tuple[Volume, Store]]:
     return [
         (volume, store)
         for volume in settings.volumes
-        if not (volume.standby_for or _standby.is_idle(volume))
+        if not (volume.standby_for or standby.is_idle(volume))
         and (known := state.read(volume.id).get("stores"))
         for store in volume.stores
         if (store.name not in known or known[store.name].get("last")) and _lacks_repository(settings, store)

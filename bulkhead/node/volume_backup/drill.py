@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from random import SystemRandom
 
-from bulkhead.node._disk import room_bytes
-from bulkhead.node.volume_backup import _standby, history, references, state
+from bulkhead.node.disks.budget import room_bytes
+from bulkhead.node.volume_backup import history, references, standby, state
 from bulkhead.node.volume_backup.references import References, UnsoundError
 from bulkhead.node.volume_backup.restic import Restic, ResticError, Snapshot
 from bulkhead.node.volume_backup.settings import Settings, Store, Volume
@@ -23,7 +23,7 @@ RANDOM = SystemRandom()
 
 def drill(settings: Settings) -> bool:
     """Returns whether the drill passed for all volumes."""
-    passed = [_drill(settings, volume) for volume in settings.volumes if not _standby.is_idle(volume)]
+    passed = [_drill(settings, volume) for volume in settings.volumes if not standby.is_idle(volume)]
     return all(passed)
 
 

@@ -14,8 +14,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node._disk import room_bytes
-from bulkhead.node.object_stores._names import path_of
+from bulkhead.node.disks.budget import room_bytes
+from bulkhead.node.object_stores.names import path_of
 from bulkhead.node.volume_backup import history, references, state
 from bulkhead.node.volume_backup.back_up import has_files, is_available, is_empty, note_restore
 from bulkhead.node.volume_backup.references import References, UnsoundError

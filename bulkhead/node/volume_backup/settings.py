@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from bulkhead.node._disk import ReserveError, require_reserve, reserve_bytes, watched
+from bulkhead.node.disks.budget import ReserveError, require_reserve, reserve_bytes, watched
 from bulkhead.node.object_stores.bucket import Bucket
 
 MEDIA = "media"  # as on a volume, so that its backups can be restored to the object store

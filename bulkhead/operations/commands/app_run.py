@@ -8,13 +8,13 @@ import sys
 
 from bulkhead.cluster.connections import Connections, cluster
 from bulkhead.cluster.interactive import session
-from bulkhead.config.inventory import Host, Inventory, _Select
+from bulkhead.config.inventory import Host, Inventory, Select
 from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.manifest import PROGRAM
 from bulkhead.operations.tiers.application.facts import application_hosts, first_in_service
 
 
-def operate(command: str, name: str | None = None, *, select: _Select | None = None) -> int:
+def operate(command: str, name: str | None = None, *, select: Select | None = None) -> int:
     """Returns the command's exit code. `name`: the host; by default the first that is in service."""
     try:
         arguments = shlex.split(command)

@@ -12,9 +12,10 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from bulkhead.cluster import fencing, volume_backups
-from bulkhead.cluster.connections import Connections, ssh_command
+from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import RESTORE, Entry, past_operations
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import FATAL, CancelledError, FailedError, RefusedError, SettingsError

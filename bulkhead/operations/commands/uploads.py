@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
-from bulkhead.cluster._bucket import SourceBucket
+from bulkhead.cluster.bucket import SourceBucket
 from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import last_line
@@ -19,7 +19,7 @@ from bulkhead.config.inventory import Host
 from bulkhead.config.uploads import GROUP
 from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
 from bulkhead.node import probes
-from bulkhead.node._disk import room_bytes
+from bulkhead.node.disks.budget import room_bytes
 from bulkhead.node.object_stores.garage_member import IMPORTED
 from bulkhead.operations.releases.manifest import PROGRAM as RELEASE
 from bulkhead.operations.skeleton import playbooks

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import shlex
 
-from bulkhead.cluster.connections import ssh_command
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Host
 from bulkhead.operations.releases.failure import failure
 from bulkhead.operations.releases.manifest import PROGRAM

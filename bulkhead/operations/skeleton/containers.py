@@ -38,10 +38,6 @@ class Nodes:
         settings = Path(state) / "containers.conf"
         return cls(name, {**os.environ, "CONTAINERS_CONF": str(settings)})
 
-    @property
-    def was_touched(self) -> bool:
-        return bool(self.touched)
-
     def start(self, host: str) -> None:
         self._podman("start", self.container(host))
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
-from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections, ssh_command
+from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.operations.skeleton.machine import Machines, send_reboot
 from bulkhead.status import facts

@@ -10,8 +10,9 @@ from typing import Any, Protocol
 from bulkhead.cluster import valkey
 from bulkhead.cluster.programs import Program
 from bulkhead.cluster.waiting import poll_until
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.problem import listed
-from bulkhead.config.tiers import application_units, unit_of
+from bulkhead.config.tiers import application_units
 from bulkhead.errors import Error, FailedError, RefusedError
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.membership import Membership
@@ -71,7 +72,8 @@ class CacheService(Service):
     def __init__(self, hosts: Iterable[str], caches: Caches, suffix: str = "") -> None:
         super().__init__("caches", hosts)
         self._caches = caches
-        self._stop, self._start = (command.replace(UNIT, unit_of(UNIT, suffix)) for command in (STOP, START))
+        unit = Footprint.of_suffix(suffix).unit(UNIT)
+        self._stop, self._start = (command.replace(UNIT, unit) for command in (STOP, START))
 
     def order(self) -> list[str]:
         return sorted(self.hosts, key=self._primaries(self.hosts).__contains__)

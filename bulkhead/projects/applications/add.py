@@ -13,9 +13,9 @@ from typing import Any
 import yaml
 
 from bulkhead.config import places, secrets, uploads
-from bulkhead.config._command_line import CommandLine
 from bulkhead.config.applications import MAX_SLOT, VARIABLE, descriptions
 from bulkhead.config.capacity import ceiling
+from bulkhead.config.command_line import CommandLine
 from bulkhead.config.inventory import Inventory, load
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import tiers_of

@@ -10,8 +10,8 @@ from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
 from bulkhead.config import applications, uploads
-from bulkhead.config._command_line import CommandLine
 from bulkhead.config.applications import VARIABLE
+from bulkhead.config.command_line import CommandLine
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError, SettingsError

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import ast
 import re
-from typing import NamedTuple
 
 from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.environment import constant
-from bulkhead.projects.inspection.settings import Settings, Statement
+from bulkhead.projects.inspection.settings import Settings
 
 _FIELDS = ("HOST", "PORT", "NAME", "USER", "PASSWORD")
 _URL = re.compile(r"(?!.*(REPLICA|READ|SLAVE|TEST)).*(URL|URI|DSN)")
@@ -41,14 +40,6 @@ _SEARCH = """\
 if not any(app.startswith("django.contrib.postgres") for app in INSTALLED_APPS):
     INSTALLED_APPS = [*INSTALLED_APPS, "django.contrib.postgres"]  # the search index needs it on PostgreSQL
 """
-
-
-class Connection(NamedTuple):
-    """Released with 0.2.0, and kept for code that imports it."""
-
-    aliases: dict[str, str]
-    engine: dict[str, str]
-    at: Statement
 
 
 def decide(settings: Settings, description: Description) -> None:

@@ -11,11 +11,11 @@ from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.config.description.extensions import is_known
 from bulkhead.preflight.names import is_reserved
 from bulkhead.projects.inspection import (
-    _limits,
     chores,
     database,
     files,
     frontends,
+    limits,
     overlay,
     packages,
     services,
@@ -23,7 +23,6 @@ from bulkhead.projects.inspection import (
 )
 from bulkhead.projects.inspection.commands import compose_variables
 from bulkhead.projects.inspection.description import Description, Line
-from bulkhead.projects.inspection.files import UPLOADS, VOLUMES, VOLUMES_TEXT
 from bulkhead.projects.inspection.layout import (
     ASIDE,
     Layout,
@@ -36,8 +35,6 @@ from bulkhead.projects.inspection.layout import (
 )
 from bulkhead.projects.inspection.settings import Settings
 from bulkhead.projects.inspection.tree import Tree
-
-__all__ = ["UPLOADS", "VOLUMES", "VOLUMES_TEXT", "describe"]
 
 # Migration operations whose extension has a different name.
 _OPERATIONS = {"crypto": "pgcrypto", "trigram": "pg_trgm", "btreegin": "btree_gin", "btreegist": "btree_gist"}
@@ -101,7 +98,7 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
     if extensions := _extensions(layout, settings):
         description.application["extensions"] = Line(extensions)
     description.application["collation"] = Line("und", "sorts adam, Émile, Zoe; hard to change later")
-    web = {"max_body_megabytes": 100, **_limits.of_requests(layout)}
+    web = {"max_body_megabytes": 100, **limits.of_requests(layout)}
     description.application["pools"] = Line({"web": web}, "max_body_megabytes: the largest upload")
     _unread(settings, module, description)
     overlay.decide(layout, module or "settings", description)

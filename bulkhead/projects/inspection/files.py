@@ -10,7 +10,6 @@ from pathlib import PurePosixPath
 
 from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.config.filers import path_of
-from bulkhead.config.places import FILES
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.layout import Layout
 from bulkhead.projects.inspection.paths import directories_of, directory
@@ -22,7 +21,6 @@ _PLAIN = re.compile(r"[\w.~/-]+", re.ASCII)
 _FILE_FIELD = re.compile(r"\b(\w+) = [\w.]*(?:File|Image)Field\(")
 _NOT_SERVING = re.compile(r"(^|/)(tests?|testing|conftest|migrations|docs|settings)[/_.]|_tests?\.py")
 MAX_USES = 5
-STORAGE = FILES / "examples/hello/bulkhead_storage.py"
 UPLOADS = "uploads"
 VOLUMES = "inventories/shared/group_vars/all/volumes.yml"
 VOLUMES_TEXT = f"""\

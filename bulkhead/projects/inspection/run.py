@@ -11,6 +11,7 @@ from pathlib import Path
 from bulkhead.config import places
 from bulkhead.config.problem import listed
 from bulkhead.errors import SettingsError
+from bulkhead.node.credentials import without_credentials
 from bulkhead.operations.releases.build import git, uv
 from bulkhead.projects.inspection.describe import describe
 from bulkhead.projects.inspection.description import Description
@@ -38,7 +39,7 @@ def files_for(
 ) -> dict[str, str]:
     """The description and the files that it needs, by their paths in the operator's project."""
     if git.is_url(where):
-        url = git.without_credentials(where)
+        url = without_credentials(where)
         with git.checkout(where, ref) as (root, _commit):
             description = _described(root, directory, url.rstrip("/").rpartition("/")[2].removesuffix(".git"))
         if url != where:

@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from bulkhead.projects.inspection import _limits
+from bulkhead.projects.inspection import limits
 from bulkhead.projects.inspection.commands import Command, of_project
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.environment import constant
@@ -40,7 +40,7 @@ def decide(settings: Settings, description: Description) -> None:
         description.state(_CONFIRMS)
         queues = _queues(settings, celery, description)
         description.application["queues"] = Line(
-            {name: _limits.of_queue(name, settings, celery, description) for name in queues}
+            {name: limits.of_queue(name, settings, celery, description) for name in queues}
         )
         _exchanges(layout, queues, description)
         if beat := _beat(settings, application, celery):

@@ -255,10 +255,6 @@ class Settings:
         """Returns the environment variables that a setting depends on."""
         return [variable for part in self.parts_of(name) if (variable := self.read(part))]
 
-    def variables_in(self, value: ast.expr, at: Statement) -> list[Variable]:
-        """Returns the environment variables that a part of a statement depends on."""
-        return [variable for part in self.parts(at._replace(value=value)) if (variable := self.read(part))]
-
     def direct(self, value: ast.expr, at: Statement | None = None) -> Variable | None:
         """The variable that has exactly this value."""
         at = (at or self._statement("", value, ()))._replace(value=value)

@@ -8,10 +8,10 @@ from rich.console import RenderableType
 
 from bulkhead.cluster import disks
 from bulkhead.config import fence
-from bulkhead.config._journals import receivers
+from bulkhead.config.monitoring import journal_receivers
 from bulkhead.config.tiers import JOURNAL_PORT
-from bulkhead.node._journal_upload import uploads_journal
 from bulkhead.node.application.memory_use import memory_use
+from bulkhead.node.monitors.probe import uploads_journal
 from bulkhead.status import _defaults, drift, hosts, memory, updates
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Updates
@@ -106,7 +106,7 @@ def _parse(response: Response) -> Fields:
 
 def _check_journal_copies(judge: Judge) -> None:
     nodes = judge.facts.nodes
-    for sender, receiver in receivers(nodes).items():
+    for sender, receiver in journal_receivers(nodes).items():
         if nodes[sender].uploads_journal is False and nodes[receiver].unreachable is None:
             message = f"{sender} does not upload its journal to {receiver}, port {JOURNAL_PORT.first}"
             hint = judge.journal(sender, "bulkhead-journal-upload")

@@ -23,8 +23,9 @@ from backups import (
     work,
 )
 
-from bulkhead.cluster.etcd import Etcd, encode, end_of
+from bulkhead.cluster.etcd import Etcd
 from bulkhead.cluster.ledger import PREFIX
+from bulkhead.node.etcd_gateway import encode, end_of
 from tests.scenario import only_long, wait_until
 
 pytestmark = only_long

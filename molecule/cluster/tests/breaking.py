@@ -8,9 +8,10 @@ from functools import cache
 from pathlib import Path
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.etcd import Etcd, encode
+from bulkhead.cluster.etcd import Etcd
 from bulkhead.cluster.lock import KEY
 from bulkhead.config.inventory import Inventory, load
+from bulkhead.node.etcd_gateway import encode
 from bulkhead.operations.commands.drills.load import Load, everything
 from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.status.facts import gather

@@ -12,8 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from releases import PROGRAM, Cluster
 
-from bulkhead.cluster.programs import BUSY
 from bulkhead.errors import FailedError
+from bulkhead.node.errors import BUSY
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.run import operate
 from bulkhead.operations.releases.build.run import find_or_build

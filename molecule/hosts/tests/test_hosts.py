@@ -4,7 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from bulkhead.cluster.cloud import Plan, Provider
+from bulkhead.cluster.cloud import Provider
+from bulkhead.cluster.cloud_model import Plan
 from bulkhead.cluster.patroni import PSQL
 from bulkhead.config import inventory
 from bulkhead.errors import RefusedError, SettingsError

@@ -22,7 +22,7 @@ from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Finding, Judge
-from bulkhead.status.tiers.databases import _collations
+from bulkhead.status.tiers.databases import tier
 from bulkhead.status.tiers.databases.members import database
 from tests import scenario
 from tests.numbered_rows import Rows, written
@@ -98,7 +98,7 @@ def findings() -> dict[tuple[str, str], Finding]:
         connections.close()  # the connection to a restarted host is stale
     judge = Judge(environment(), Facts(seconds=0, nodes=nodes, answers={}))
     database(judge)
-    _collations.check(judge)
+    tier._check_collations(judge)
     return {(finding.code, finding.subject): finding for finding in judge.findings}
 
 

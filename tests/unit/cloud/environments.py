@@ -7,7 +7,7 @@ from typing import Any
 import boto3
 
 from bulkhead.cluster.aws import Aws
-from bulkhead.cluster.cloud import Plan
+from bulkhead.cluster.cloud_model import Plan
 from bulkhead.config.cloud import Cloud
 from tests.aws_emulator import REGION
 from tests.unit.cloud.test_cloud_config import changed

@@ -14,7 +14,7 @@ from cluster_fakes import inventory
 
 from bulkhead.cluster.aws import rights
 from bulkhead.cluster.aws.balancer import Targets
-from bulkhead.cluster.cloud import Plan
+from bulkhead.cluster.cloud_model import Plan
 from bulkhead.cluster.known_hosts import records_of
 from bulkhead.cluster.ssh_settings import route_to
 from bulkhead.config.inventory import load

@@ -5,7 +5,7 @@ from typing import Any
 import yaml
 
 from bulkhead.cluster.aws.firewall import rules
-from bulkhead.cluster.cloud import HostKey, Instance, Site
+from bulkhead.cluster.cloud_model import HostKey, Instance, Site
 from bulkhead.config.cloud import GROUPS, Cloud
 from bulkhead.config.machines import EVERYONE, OPERATORS, machines, openings
 from bulkhead.config.places import FILES

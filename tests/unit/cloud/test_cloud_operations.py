@@ -18,9 +18,10 @@ from bulkhead.operations.commands import failover
 from bulkhead.operations.commands.maintenance import load_balancers as upkeep
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers import move
-from bulkhead.status.facts import parse_node, parts_of
+from bulkhead.status.facts import parse_node
 from bulkhead.status.judge import Judge
 from bulkhead.status.tiers.load_balancers import addresses
+from tests.unit.cluster_fakes import parts_of
 
 pytestmark = pytest.mark.usefixtures("clock")
 

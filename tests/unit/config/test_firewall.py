@@ -15,8 +15,8 @@ from bulkhead.config.tiers import POOLS, TIERS
 from bulkhead.operations.skeleton import playbooks
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.preflight.plays import read_yaml
-from bulkhead.status.facts import parts_of
 from bulkhead.status.view import view
+from tests.unit.cluster_fakes import parts_of
 from tests.unit.config.test_preflight import World
 
 GROUPS = {

@@ -12,7 +12,8 @@ import yaml
 
 from bulkhead.config import secrets, shape
 from bulkhead.errors import SettingsError
-from bulkhead.projects.inspection.describe import VOLUMES_TEXT, describe
+from bulkhead.projects.inspection.describe import describe
+from bulkhead.projects.inspection.files import VOLUMES_TEXT
 from bulkhead.projects.inspection.run import FILE, files_for, operate
 from bulkhead.projects.inspection.text import text_of
 from tests.unit.config.test_preflight import World

@@ -22,7 +22,6 @@ def test_hosts_of_a_group_are_in_inventory_order() -> None:
     loaded = inventory()
     assert [host.name for host in loaded.hosts("databases")] == ["db1", "db2", "db3"]
     assert [host.name for host in loaded.hosts("workers")] == []
-    assert loaded.groups_of("app1") == ("all", "app_servers")
 
 
 def test_hosts_of_child_groups_belong_to_the_parent_once() -> None:

@@ -18,7 +18,7 @@ from bulkhead.config.description.checks import Checks
 from bulkhead.config.description.derived_settings import derived_settings
 from bulkhead.errors import RefusedError
 from bulkhead.node.release import settings_check
-from bulkhead.operations.releases.build import _modules
+from bulkhead.operations.releases.build import modules
 from bulkhead.operations.releases.build.placeholders import PROVIDED
 from bulkhead.operations.releases.build.source import source_files
 from bulkhead.operations.tiers.application.checks import judge
@@ -83,7 +83,7 @@ class Project:
         for path, text in description.files.items():
             if path.startswith("overlay/"):
                 (self.root / path.removeprefix("overlay/")).write_text(text)
-        for file in _modules.completed(source_files(self.root), ""):
+        for file in modules.completed(source_files(self.root), ""):
             (self.root / file.path).write_bytes(file.content)
         self.text = text_of(description, "../shop")
         data = yaml.safe_load(self.text)

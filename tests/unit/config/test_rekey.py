@@ -8,7 +8,7 @@ import pytest
 from ansible.parsing.vault import VaultLib, VaultSecret
 
 from bulkhead.config import secrets
-from bulkhead.config._command_line import WITHOUT_APP
+from bulkhead.config.command_line import WITHOUT_APP
 from bulkhead.errors import FailedError, SettingsError
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.projects import authority, rekey

@@ -7,7 +7,7 @@ from ansible.errors import AnsibleError
 from ansible.template import Templar, trust_as_template
 
 from bulkhead.config.places import FILES
-from bulkhead.preflight._scopes import _IMPLICIT_READERS, Scopes, _references
+from bulkhead.preflight.scopes import _IMPLICIT_READERS, Scopes, _references
 
 
 def hosts(**templates):

@@ -13,8 +13,8 @@ from bulkhead.config import inventory
 from bulkhead.config.places import FILES
 from bulkhead.errors import SettingsError
 from bulkhead.projects.files import create
-from bulkhead.projects.variables._plan import decide
-from bulkhead.projects.variables._read import variables
+from bulkhead.projects.variables.plan import decide
+from bulkhead.projects.variables.read import variables
 
 KEY, PEM = "a#b$c(d)=é", "-----BEGIN KEY-----\nProc-Type: 4\nAAAA\n-----END KEY-----"
 VALUES = {"EMPTY": "", "PEM": PEM, "SECRET_KEY": KEY}

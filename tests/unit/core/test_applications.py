@@ -14,7 +14,6 @@ from invoke.exceptions import Exit
 
 from bulkhead.cli import namespace
 from bulkhead.cli.arguments import normalized
-from bulkhead.cli.selection import select
 from bulkhead.cluster import history
 from bulkhead.cluster.connections import map_hosts
 from bulkhead.config import applications, secrets
@@ -34,9 +33,15 @@ from bulkhead.preflight.applications import name_problem
 from bulkhead.projects.applications.yaml_file import YamlFile
 from bulkhead.status.facts import gather
 from bulkhead.status.view import view
-from bulkhead.terminal import released, screen
+from bulkhead.terminal import screen
 
 # Their options are checked before the inventory is read.
+OF_ONE_APPLICATION = (
+    *("deploy", "rollback", "releases", "settings", "secrets.set", "settings.import", "uploads.import"),
+    *("app.check", "app.restart", "app.run"),
+    *("db.copy", "db.dump", "db.import", "db.load", "db.shell", "maintenance.off", "maintenance.on"),
+    *("queues", "dead-letters", "dead-letters.discard", "dead-letters.retry", "workers.restart"),
+)
 UNSELECTED = ("db.import", "dead-letters", "secrets.set", "settings.import")
 DESCRIPTION = {"source": ".", "wsgi": "site.wsgi:application"}
 BLOG = {
@@ -54,11 +59,6 @@ def cluster(blog=BLOG, **variables):
         node_memory_megabytes=4352,
         **variables,
     )
-
-
-@pytest.fixture(autouse=True)
-def _restore_the_selection(monkeypatch):
-    monkeypatch.setattr(released, "_application", "")
 
 
 def test_ansible_overlays_the_same_variables():
@@ -96,11 +96,11 @@ def test_applications_divide_the_memory(blog, limits):
     ] == limits
 
 
-@pytest.mark.parametrize("command", released.OF_ONE_APPLICATION)
+@pytest.mark.parametrize("command", OF_ONE_APPLICATION)
 def test_command_never_guesses(command, monkeypatch):
     monkeypatch.setattr("bulkhead.config.inventory.kept", lambda *_: {})
     monkeypatch.setattr("bulkhead.config.inventory.from_data", lambda *_, **__: cluster())
-    monkeypatch.setattr("bulkhead.projects.variables._run._content", lambda _: b"A=1")
+    monkeypatch.setattr("bulkhead.projects.variables.run._content", lambda _: b"A=1")
     task = namespace[command]
     options = {"all": True} if command.startswith("dead-letters.") else {}
     with pytest.raises(Exit, match="shop, blog"):
@@ -110,7 +110,7 @@ def test_command_never_guesses(command, monkeypatch):
 def test_hints_for_one_application_are_not_plain_text():
     """They would lack --app. Exempt: code that has no inventory, or that works on the whole cluster."""
     exempt = r"(node|cli|config|projects/(inspection|new))/|.*/(restore/run|hosts/run|brokers/service)\.py"
-    commands = "|".join(re.escape(name) for name in released.OF_ONE_APPLICATION if name not in UNSELECTED)
+    commands = "|".join(re.escape(name) for name in OF_ONE_APPLICATION if name not in UNSELECTED)
     for file in (FILES / "bulkhead").rglob("*.py"):
         if not re.match(exempt, str(file.relative_to(FILES / "bulkhead"))):
             code = re.sub(r'(?s)""".*?"""|  # [^\n]*', "", file.read_text())
@@ -118,10 +118,10 @@ def test_hints_for_one_application_are_not_plain_text():
 
 
 def test_hint_of_a_host_program_names_an_additional_application(monkeypatch):
-    assert instance._command_line("deploy") == "bulkhead deploy"
+    assert instance.command_line("deploy") == "bulkhead deploy"
     blog = cluster().for_application("blog")
     monkeypatch.setattr(instance, "SUFFIX", blog.suffix)
-    assert instance._command_line("deploy") == blog.command_line.of("deploy")
+    assert instance.command_line("deploy") == blog.command_line.of("deploy")
 
 
 def test_operation_is_repeated_for_its_application():
@@ -129,14 +129,6 @@ def test_operation_is_repeated_for_its_application():
     assert Operation(blog, "deploy --resume").command == "bulkhead deploy --app blog --resume"
     assert Operation(cluster(), "drain one").command == "bulkhead drain one"
     assert blog.command_line.of("--environment test db.copy").endswith("test db.copy --app blog")
-
-
-def test_released_selection_still_works():
-    command = "deploy"
-    with pytest.raises(SettingsError, match="shop, blog"):
-        select(command, None, cluster())
-    assert select(command, "blog", cluster()).application_name == "blog"
-    assert select(command, None, cluster(BLOG | {"removed": True})).application_name == "shop"
 
 
 def test_confirmation_names_the_selected_application(monkeypatch):
@@ -162,22 +154,6 @@ def test_data_is_copied_only_in_the_allowed_direction():
 
 def test_app_option_may_precede_the_command():
     assert normalized(["--app", "blog", "deploy", "-y"]) == ["deploy", "--app=blog", "-y"]
-
-
-@pytest.mark.parametrize(
-    ("hint", "expected"),
-    [
-        (
-            "bulkhead rollback  # or bulkhead deploy",
-            "bulkhead rollback --app blog  # or bulkhead deploy --app blog",
-        ),
-        ("bulkhead dead-letters.retry", "bulkhead dead-letters.retry --app blog"),
-        ("bulkhead deploy --app shop", "bulkhead deploy --app shop"),
-        ("bulkhead converge", "bulkhead converge"),
-    ],
-)
-def test_hints_name_the_application(hint, expected):
-    assert released.with_application(hint, "blog") == expected
 
 
 def test_deploy_of_another_application_does_not_close_an_interrupted_one():

@@ -7,8 +7,8 @@ from cluster_fakes import inventory
 
 from bulkhead.cluster.connections import Connections, Result
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.programs import REFUSED
 from bulkhead.errors import CommandError, FailedError, RefusedError
+from bulkhead.node.errors import REFUSED
 from bulkhead.operations.commands.database_import.cluster import ImportCluster
 from bulkhead.operations.tiers.databases.members import RealMembers
 from bulkhead.operations.tiers.load_balancers.balancers import RealLoadBalancers

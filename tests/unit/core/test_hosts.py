@@ -56,7 +56,8 @@ def survey(
             return Machine(State.UNREACHABLE, error=UnreachableError(name, "no SSH session."))
         if name in (*new, *wiped):
             return Machine(State.NEW)
-        return Machine(State.ESTABLISHED, frozenset(inventory.groups_of(name)))
+        groups = frozenset(group for group, members in inventory.groups.items() if name in members)
+        return Machine(State.ESTABLISHED, groups)
 
     inventory = without(inventory, deleted)
     members = [name for name in hosts["databases"] if name not in new]

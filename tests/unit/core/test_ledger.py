@@ -12,8 +12,9 @@ from finding_checks import codes, finding
 from rich.console import Console
 
 from bulkhead.cluster import history, ledger
-from bulkhead.cluster.etcd import SilentError, decode, encode
+from bulkhead.cluster.etcd import SilentError
 from bulkhead.errors import CancelledError, FailedError, RefusedError
+from bulkhead.node.etcd_gateway import decode, encode
 from bulkhead.status.facts import parse_node
 from bulkhead.status.host_facts import HostFacts, Operations
 from bulkhead.status.report import View

@@ -13,9 +13,10 @@ from cluster_fakes import tiers
 from bulkhead import FORMAT
 from bulkhead.cluster import lock
 from bulkhead.cluster.connections import Result
-from bulkhead.cluster.etcd import SilentError, decode
+from bulkhead.cluster.etcd import SilentError
 from bulkhead.cluster.lock import Actions, Holder, Lock, Token, locked, take
 from bulkhead.errors import CommandError, LostError, NewerError, OvertakenError, RefusedError, SettingsError
+from bulkhead.node.etcd_gateway import decode
 
 
 class Store:

@@ -9,7 +9,8 @@ import pytest
 
 from bulkhead.cluster import programs
 from bulkhead.cluster.connections import Result
-from bulkhead.cluster.programs import BUSY, NOT_INSTALLED, Probe, Program, last_line
+from bulkhead.cluster.programs import NOT_INSTALLED, Probe, Program, last_line
+from bulkhead.node.errors import BUSY
 
 
 class Shell:

@@ -8,7 +8,7 @@ from unittest.mock import create_autospec
 import pytest
 
 from bulkhead.config import places
-from bulkhead.config._command_line import WITHOUT_APP
+from bulkhead.config.command_line import WITHOUT_APP
 from bulkhead.config.inventory import Host, Inventory, from_data
 from bulkhead.errors import CancelledError, Error, FailedError, HostError, RefusedError, SettingsError
 from bulkhead.operations.commands.restore import fill

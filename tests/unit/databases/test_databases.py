@@ -120,9 +120,13 @@ class Cluster:
             self.leader = candidate
         return self.refusal
 
-    def follow(self, old: str, new: str) -> None:
-        assert old != new == self.leader
-        self.upstream = new
+    @contextmanager
+    def prepare_follow(self, old: str, new: str, _seconds: float):
+        def follow() -> None:
+            assert old != new == self.leader
+            self.upstream = new
+
+        yield follow
 
     def reboot(self, host: str) -> None:
         assert host != self.leader, "the primary must switch over first"

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from bulkhead.errors import SettingsError
-from bulkhead.operations.commands.restore import _dumps
+from bulkhead.operations.commands.restore import dumps
 from tests import loopback
 
 pytestmark = pytest.mark.real_programs
@@ -47,7 +47,7 @@ def client():
 
 
 def load(client, path):
-    dump, chunks = _dumps.of_path(path), []
+    dump, chunks = dumps.of_path(path), []
     contents = dump.inspect(None)
     dump.reader(SimpleNamespace(load_sql=lambda: None), contents, ())
     dump.run(chunks.append, "")
@@ -102,17 +102,17 @@ def test_psql_refuses_a_command_that_the_reader_misses(client, tmp_path):
 def test_unusable_file_is_refused_before_any_host_is_contacted(tmp_path, content, message):
     (file := tmp_path / "dump").write_bytes(content)
     with pytest.raises(SettingsError, match=message):
-        _dumps.of_path(file)
+        dumps.of_path(file)
 
 
 def test_directory_above_a_dump_points_to_it(tmp_path):
     (tmp_path / "shop").mkdir()
     (tmp_path / "shop/toc.dat").touch()
     with pytest.raises(SettingsError, match=f"Name {tmp_path}/shop"):
-        _dumps.of_path(tmp_path)
+        dumps.of_path(tmp_path)
 
 
 def test_version_is_the_newer_of_the_server_and_pg_dump(tmp_path):
     header = "-- Dumped from database version 16.4\n-- Dumped by pg_dump version 18.1\n"
     (file := tmp_path / "dump").write_text(START + header + END)
-    assert _dumps.of_path(file).inspect(None).version == 18
+    assert dumps.of_path(file).inspect(None).version == 18

@@ -5,9 +5,10 @@ from datetime import datetime
 import pytest
 
 from bulkhead.node.postgres_backup import repository
-from bulkhead.node.postgres_backup.archive import lost_since, missing, number_of
+from bulkhead.node.postgres_backup.archive import lost_since, missing
 from bulkhead.node.postgres_backup.plan import DAY_SECONDS, Backup, last_due, wanted
 from bulkhead.node.postgres_backup.repository import reason
+from bulkhead.node.postgres_backup.timelines import number_of
 
 DUE = 1_000_000_000.0
 

@@ -28,6 +28,8 @@ GB = 10**9
 class Databases:
     """db1 is the primary. `failing`: an error to raise at a step."""
 
+    absent = ()
+
     def __init__(self) -> None:
         now = time.time()
         backups = (Backup("first", "full", now - 5 * HOUR, now - 4 * HOUR, 24 * GB),)

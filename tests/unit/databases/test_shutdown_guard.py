@@ -6,18 +6,18 @@ from itertools import count
 
 import pytest
 
-from bulkhead.node.databases import _shutdown_guard
+from bulkhead.node.databases import shutdown_guard
 
 
 @pytest.fixture
 def postmaster(tmp_path, monkeypatch):
     clock = count(step=5)
-    monkeypatch.setattr(_shutdown_guard, "time", type("Clock", (), {"monotonic": lambda: next(clock)}))
+    monkeypatch.setattr(shutdown_guard, "time", type("Clock", (), {"monotonic": lambda: next(clock)}))
     (tmp_path / "pg_wal/archive_status").mkdir(parents=True)
     for number in range(9):
         (tmp_path / f"pg_wal/archive_status/{number}.ready").touch()
     signals = []
-    monkeypatch.setattr(_shutdown_guard.os, "kill", lambda *arguments: signals.append(arguments))
+    monkeypatch.setattr(shutdown_guard.os, "kill", lambda *arguments: signals.append(arguments))
     with subprocess.Popen(["cat"], cwd=tmp_path, stdin=subprocess.PIPE) as process:
         process.signals = signals
         yield process
@@ -25,7 +25,7 @@ def postmaster(tmp_path, monkeypatch):
 
 def watch(data, pid, status="stopping", is_checkpointed=True, between_rounds=lambda: None):
     (data / "postmaster.pid").write_text(f"{pid}\n\n\n\n\n\n\n{status:8}\n")
-    guard = _shutdown_guard.ShutdownGuard()
+    guard = shutdown_guard.ShutdownGuard()
     for _ in range(3):
         guard.check(data, lambda: is_checkpointed)
         between_rounds()

@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from bulkhead.node.build_release import _origins
+from bulkhead.node.build_release import origins
 from bulkhead.node.build_release.locks import ORIGIN, Lock
 from bulkhead.node.errors import Refusal
 
@@ -35,7 +35,7 @@ def index():
 def is_private(server, url, *options, **environment):
     threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
     lock = Lock((f"--extra-index-url {url}", *options), (LINE,), strict_indexes=True)
-    return _origins.with_origins(lock, {"NETRC": "/dev/null", **environment}) == [f"{LINE}{ORIGIN}{url}"]
+    return origins.with_origins(lock, {"NETRC": "/dev/null", **environment}) == [f"{LINE}{ORIGIN}{url}"]
 
 
 @pytest.mark.parametrize(

@@ -4,10 +4,10 @@ import pytest
 
 from bulkhead.config.description.application import Application
 from bulkhead.config.places import FILES
-from bulkhead.operations.releases.build import _modules, inputs
-from bulkhead.projects.inspection.files import STORAGE
+from bulkhead.operations.releases.build import inputs, modules
 from tests.sources import write
 
+STORAGE = FILES / "examples/hello/bulkhead_storage.py"
 OLD = (FILES / "tests/unit/uploads/storage-0.4.0.txt").read_text()
 SETTINGS = {"src/bulkhead_settings.py": "BACKEND = 'bulkhead_storage.Storage'"}
 COPY = "src/bulkhead_storage.py"
@@ -34,14 +34,14 @@ def release_files(root, overlay):
 def test_release_has_the_current_storage(tmp_path, copy):
     files = release_files(tmp_path, SETTINGS | copy)
     assert [file.content for file in files if file.path == COPY] == [STORAGE.read_bytes()]
-    assert not _modules.warnings(files), f"Add {_modules._digest(STORAGE.read_bytes())} to _STORAGE_DIGESTS."
+    assert not modules.warnings(files), f"Add {modules._digest(STORAGE.read_bytes())} to _STORAGE_DIGESTS."
 
 
 def test_edited_copy_is_kept_with_a_warning(tmp_path):
     edited = OLD + "    location = 'own'\n"
     files = release_files(tmp_path, SETTINGS | {COPY: edited})
     assert [file.content.decode() for file in files if file.path == COPY] == [edited]
-    assert COPY in _modules.warnings(files)[0]
+    assert COPY in modules.warnings(files)[0]
 
 
 def test_only_named_modules_are_added(tmp_path):

@@ -12,9 +12,10 @@ from cluster_fakes import inventory as make_inventory
 
 from bulkhead.cluster import traffic as subject
 from bulkhead.cluster.connections import Result
-from bulkhead.cluster.traffic import RETRY_SECONDS, Request, Traffic, is_loss, per_second, percentile
+from bulkhead.cluster.traffic import RETRY_SECONDS, Request, Traffic, per_second, percentile
 from bulkhead.config.inventory import Host
 from bulkhead.errors import Error, HostError, UnreachableError
+from bulkhead.node.load_balancers.request_log import is_loss
 from bulkhead.node.probes import haproxy_log
 
 # As HAProxy writes it (docs/haproxy-log.md), without the fields that are unused here.

@@ -16,11 +16,11 @@ from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.service import Report
 from bulkhead.operations.tiers.load_balancers import move
 from bulkhead.operations.tiers.load_balancers.own_addresses import OwnAddressService
-from bulkhead.status.facts import parts_of
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.outside import Answer
 from bulkhead.status.tiers.load_balancers import dns
 from bulkhead.status.view import view
+from tests.unit.cluster_fakes import parts_of
 from tests.unit.config.test_application import TCP_POOL
 from tests.unit.config.test_preflight import World
 

@@ -13,9 +13,9 @@ from finding_checks import notices
 from bulkhead.node.load_balancers import probe as load_balancers_probe
 from bulkhead.node.metrics import hosts
 from bulkhead.node.metrics.gauges import render
-from bulkhead.status.facts import parts_of
 from bulkhead.status.report import DEGRADED, OUTAGE
 from bulkhead.status.view import view
+from tests.unit.cluster_fakes import parts_of
 
 DAY = 86400
 

@@ -15,7 +15,7 @@ from bulkhead.config.tiers import TIERS
 from bulkhead.status import queue_screen
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Release
-from bulkhead.status.judge import Finding, Judge
+from bulkhead.status.judge import Finding
 from bulkhead.status.tiers.app_servers.tier import LOGINS
 from bulkhead.status.view import view
 
@@ -32,8 +32,7 @@ def test_reported_codes_are_exactly_those_of_the_catalogue() -> None:
 
 
 def test_no_finding_is_reported_without_a_code() -> None:
-    uncoded = re.compile(r"\bjudge\.(outage|wrong)\b|\bFinding\(")
-    assert [path.name for path, text in REPORTERS.items() if uncoded.search(text)] == ["judge.py"]
+    assert [path.name for path, text in REPORTERS.items() if re.search(r"\bFinding\(", text)] == []
 
 
 def test_codes_belong_to_known_tiers() -> None:
@@ -47,13 +46,6 @@ def test_codes_belong_to_known_tiers() -> None:
 def test_released_flags_follow_the_severity(code: Code, outage: bool, late: bool) -> None:
     finding = Finding.of(code, ["a", "b"], "message", "hint")
     assert (finding.outage, finding.late, finding.subject) == (outage, late, "a,b")
-
-
-def test_released_calls_still_add_findings() -> None:
-    judge = Judge(inventory(), facts())
-    judge.wrong(what="a", hint="b")
-    judge.outage(what="c", hint="d")
-    assert judge.worst_first == (Finding(True, "c", "d"), Finding(False, "a", "b"))
 
 
 def test_queues_json_keeps_the_released_told_by() -> None:

@@ -12,7 +12,7 @@ from cluster_fakes import facts, inventory, tiers
 
 from bulkhead.cluster import disks
 from bulkhead.config.inventory import Inventory
-from bulkhead.node import _disk
+from bulkhead.node.disks import budget
 from bulkhead.node.probes import node
 from bulkhead.status.facts import parse_node
 from bulkhead.status.report import DEGRADED, HEALTHY, OUTAGE, View
@@ -168,18 +168,18 @@ def test_warning_precedes_the_reserve(reserve: int, is_reported: bool) -> None:
 
 
 def test_reserve_applies_only_beside_protected_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_disk, "RESERVE", tmp_path / "reserve")
-    monkeypatch.setattr(_disk, "_PROTECTED", [str(tmp_path)])
-    assert _disk.reserve_bytes(tmp_path) == 0
-    _disk.RESERVE.write_text("4096\n")
-    assert (_disk.reserve_bytes(tmp_path), _disk.deploy_reserve_bytes(tmp_path)) == (4 * 2**30, 3 * 2**30)
-    assert _disk.reserve_bytes("/proc") == 0
+    monkeypatch.setattr(budget, "RESERVE", tmp_path / "reserve")
+    monkeypatch.setattr(budget, "_PROTECTED", [str(tmp_path)])
+    assert budget.reserve_bytes(tmp_path) == 0
+    budget.RESERVE.write_text("4096\n")
+    assert (budget.reserve_bytes(tmp_path), budget.deploy_reserve_bytes(tmp_path)) == (4 * 2**30, 3 * 2**30)
+    assert budget.reserve_bytes("/proc") == 0
 
 
 def test_watch_interrupts_a_running_program() -> None:
     free = iter([2, 1, 0])
     with (
-        pytest.raises(_disk.ReserveError),
-        _disk.watched(lambda: _disk.require_reserve("db1", next(free), 1)),
+        pytest.raises(budget.ReserveError),
+        budget.watched(lambda: budget.require_reserve("db1", next(free), 1)),
     ):
         subprocess.run(["sleep", "600"], check=True)

@@ -9,7 +9,7 @@ import pytest
 from cluster_fakes import tiers
 
 from bulkhead.cli import logs as command
-from bulkhead.config._journals import receivers
+from bulkhead.config.monitoring import journal_receivers
 from bulkhead.errors import SettingsError
 from bulkhead.node.probes import journal
 from bulkhead.operations.commands.logs import run
@@ -177,5 +177,5 @@ def test_copy_is_read_only_for_a_host_that_sent_nothing(capsys):
 
 
 def test_each_host_keeps_one_copy():
-    assert receivers(["c", "localhost", "a", "b"]) == {"a": "b", "b": "c", "c": "a"}
-    assert receivers(["a"]) == {}
+    assert journal_receivers(["c", "localhost", "a", "b"]) == {"a": "b", "b": "c", "c": "a"}
+    assert journal_receivers(["a"]) == {}

@@ -26,7 +26,7 @@ from rich.console import Console
 
 from bulkhead.cluster import patroni
 from bulkhead.cluster.busy import Busy
-from bulkhead.cluster.connections import ssh_command
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Inventory
 from bulkhead.status import facts as gathering
 from bulkhead.status.host_facts import Etcd, Facts, HostFacts, Release
@@ -36,6 +36,7 @@ from bulkhead.status.render import render
 from bulkhead.status.report import DEGRADED, HEALTHY, OUTAGE, View
 from bulkhead.status.units import byte_count
 from bulkhead.status.view import view
+from tests.unit.cluster_fakes import parts_of
 
 
 def see(gathered: Facts, environment: Inventory | None = None) -> View:
@@ -680,7 +681,7 @@ def test_every_part_unknown() -> None:
     nodes = {
         name: HostFacts(
             host=name,
-            unknown=dict.fromkeys(gathering.parts_of(inventory(), host)[0], "no response within 2.5 s"),
+            unknown=dict.fromkeys(parts_of(inventory(), host)[0], "no response within 2.5 s"),
         )
         for name, host in inventory().everyone.items()
     }
@@ -835,7 +836,7 @@ def test_unresponsive_haproxy_is_not_alive() -> None:
 def test_each_group_is_probed_for_its_services() -> None:
     environment = inventory()
     everywhere = ["units", "disks", "certificates", "version", "fence"]
-    assert gathering.parts_of(environment, environment.host("builder1")) == (everywhere, [])
-    parts, services = gathering.parts_of(environment, environment.host("lb1"))
+    assert parts_of(environment, environment.host("builder1")) == (everywhere, [])
+    parts, services = parts_of(environment, environment.host("lb1"))
     assert "haproxy" in parts
     assert services == ["haproxy.service", "keepalived.service", "bulkhead-address-guard.service"]

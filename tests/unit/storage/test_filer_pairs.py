@@ -17,7 +17,7 @@ from bulkhead.config.tiers import TIERS
 from bulkhead.config.volume_backups import backed_up_on
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.filers.state import FilerState
-from bulkhead.node.volume_backup import _standby, state
+from bulkhead.node.volume_backup import standby, state
 from bulkhead.node.volume_backup.settings import Settings, Volume
 from bulkhead.operations.commands.hosts.plan import make
 from bulkhead.operations.commands.storage.failover import _selected, _successor
@@ -25,9 +25,9 @@ from bulkhead.operations.skeleton.membership import REMOVE, REPLACE
 from bulkhead.operations.skeleton.service import LiveTier
 from bulkhead.operations.tiers.filer_pairs import Pairs
 from bulkhead.operations.tiers.filers import _FilerService
-from bulkhead.status.facts import parts_of
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.view import view
+from tests.unit.cluster_fakes import parts_of
 from tests.unit.config.test_preflight import World
 from tests.unit.core.test_hosts import survey
 
@@ -218,7 +218,7 @@ def test_standby_takes_no_backup_and_deletes_no_upload(
     monkeypatch.setattr(state, "DIRECTORY", tmp_path)
     (tmp_path / "media").mkdir()
     volume = Volume("volume1", tmp_path, "", (), paired=True)
-    assert not _standby.take_turn(Settings((volume,), 0, 0, 0), volume)
+    assert not standby.take_turn(Settings((volume,), 0, 0, 0), volume)
     assert (tmp_path / "media").exists()
 
 

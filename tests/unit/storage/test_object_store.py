@@ -13,8 +13,8 @@ from bulkhead.config.uploads import stored_volume
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.errors import Refusal
 from bulkhead.node.object_stores import garage_member, setup
-from bulkhead.node.object_stores._names import key_of, path_of
 from bulkhead.node.object_stores.garage import Peer, is_full
+from bulkhead.node.object_stores.names import key_of, path_of
 from bulkhead.node.object_stores.probe import _worker_errors
 from bulkhead.node.object_stores.setup import plan_layout
 from bulkhead.operations.commands.databases.promote import _uploads_advice

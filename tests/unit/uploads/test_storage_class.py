@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 
 from bulkhead.config import uploads
+from bulkhead.config.places import FILES
 from bulkhead.node.object_stores import bucket
-from bulkhead.projects.inspection.files import STORAGE
 from tests import loopback
 from tests.scenario import only_long
 
+STORAGE = FILES / "examples/hello/bulkhead_storage.py"
 pytestmark = pytest.mark.real_programs
 
 HERE = Path(__file__).parent

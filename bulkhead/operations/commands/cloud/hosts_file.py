@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-from bulkhead.cluster.cloud import HostKey, Instance, Site
+from bulkhead.cluster.cloud_model import HostKey, Instance, Site
 from bulkhead.config.cloud import GROUPS, Cloud
 from bulkhead.config.machines import internal_address, machines, translated
 

@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import groupby
 from pathlib import Path
 
-from bulkhead.cluster.cloud import HostKey, Instance, Plan, Provider, connect
+from bulkhead.cluster.cloud import Provider, connect
+from bulkhead.cluster.cloud_model import HostKey, Instance, Plan
 from bulkhead.cluster.connections import Connections, cluster
 from bulkhead.cluster.waiting import poll_until, retry_until
 from bulkhead.config.inventory import Host

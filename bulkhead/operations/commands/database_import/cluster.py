@@ -8,9 +8,10 @@ from typing import Any
 
 from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.programs import AS_POSTGRES, REFUSED, Probe, last_line
+from bulkhead.cluster.programs import AS_POSTGRES, Probe, last_line
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import CommandError, FailedError, RefusedError
+from bulkhead.node.errors import REFUSED
 from bulkhead.operations.commands.database_import.checks import Target
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.tiers.databases import members

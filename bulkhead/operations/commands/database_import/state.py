@@ -23,8 +23,6 @@ COPIED = "copied"  # or still being copied: the source is live
 BETWEEN = "between"  # a cutover or rollback was interrupted: both sides are read-only
 SWITCHED = "switched"  # the cluster is live
 
-SEE = "See the import's progress: bulkhead db.import"  # a released name
-
 
 def stage_of(facts: Mapping[str, Any]) -> str:
     """The stage, which says which side is live."""

@@ -14,10 +14,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from bulkhead.cluster import fencing, lock
-from bulkhead.cluster.connections import Connections, ssh_command
+from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.etcd import Etcd, Store
 from bulkhead.cluster.garage import SERVE_ALONE
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.fence import Fence, FencedHost
 from bulkhead.config.inventory import Inventory

@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from bulkhead.config._command_line import WITHOUT_APP, CommandLine
+from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.problem import listed
 from bulkhead.config.shape import share
 from bulkhead.operations.tiers.app_servers.pools import (

@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.cluster import history
-from bulkhead.cluster.connections import Connections, ssh_command
+from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.description.application import Application
 from bulkhead.config.description.own_settings import Settings as OwnSettings
 from bulkhead.config.description.own_settings import converged_fields, differing

@@ -13,7 +13,7 @@ from rich.text import Text
 
 from bulkhead.cluster import history
 from bulkhead.cluster.connections import Connections, cluster
-from bulkhead.config.inventory import Inventory, _Select, store_of
+from bulkhead.config.inventory import Inventory, Select, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK
@@ -71,7 +71,7 @@ def rows(
     return result
 
 
-def run(*, as_json: bool = False, select: _Select | None = None) -> int:
+def run(*, as_json: bool = False, select: Select | None = None) -> int:
     with cluster(select) as (inventory, connections):
         releases, lost = _read(inventory, connections)
     if as_json:

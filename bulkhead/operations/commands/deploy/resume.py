@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 
 from bulkhead.cluster.history import SERVED, Entry, Left, left_by
-from bulkhead.config._command_line import WITHOUT_APP, CommandLine
+from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.errors import RefusedError
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK
 from bulkhead.operations.releases.migrations import that_ran

@@ -15,7 +15,7 @@ from typing import TypeVar
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.ledger import Record
 from bulkhead.cluster.traffic import Traffic, unix_now
-from bulkhead.config._command_line import WITHOUT_APP, CommandLine
+from bulkhead.config.command_line import CommandLine
 from bulkhead.config.description.forms import GitRef
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
@@ -30,7 +30,7 @@ from bulkhead.errors import (
     SettingsError,
     escaped,
 )
-from bulkhead.operations.commands.deploy import _certificates, left_out, prune
+from bulkhead.operations.commands.deploy import certificates, left_out, prune
 from bulkhead.operations.commands.deploy.judge import outside, visit
 from bulkhead.operations.commands.deploy.judge.bake import Bake
 from bulkhead.operations.commands.deploy.judge.watch import TrafficWatch
@@ -78,9 +78,6 @@ def _fix_and_deploy(command_line: CommandLine) -> str:
     return f"Fix the cause, then run: {command_line('deploy')}"
 
 
-CONTINUE_OR_BACK, FIX_AND_DEPLOY = _continue_or_back(WITHOUT_APP), _fix_and_deploy(WITHOUT_APP)  # released
-
-
 def to_screen(line: str) -> None:
     print(escaped(line), flush=True)
 
@@ -115,7 +112,7 @@ def operate(
         def finish() -> None:
             live_release.record(inventory, connections, plan.target.id, say_line)
             if plan.operation == DEPLOY:
-                _certificates.renew(inventory.cluster, connections, skipped, say_line)
+                certificates.renew(inventory.cluster, connections, skipped, say_line)
 
         for line in prepared.warnings():
             say_line(line)

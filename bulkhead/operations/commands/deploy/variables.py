@@ -9,7 +9,7 @@ from typing import Any
 
 from bulkhead.config import inventory
 from bulkhead.config.description.derived_settings import FIXED
-from bulkhead.config.inventory import _Select
+from bulkhead.config.inventory import Select
 from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.operations.commands.deploy.environment import ENVIRONMENT, evaluated
 from bulkhead.operations.skeleton.operation import print_line
@@ -18,7 +18,7 @@ from bulkhead.operations.tiers.application.facts import application_hosts
 PUBLIC, SECRET = "release_environment", "release_secret_environment"
 
 
-def show(*, as_json: bool, select: _Select | None = None) -> None:
+def show(*, as_json: bool, select: Select | None = None) -> None:
     cluster = inventory.load(select)
     host = application_hosts(cluster, cluster.checked_application())[0][0].name
     settings = rows(cluster.application, evaluated([host], (PUBLIC, SECRET, ENVIRONMENT))[host])

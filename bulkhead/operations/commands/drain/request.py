@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bulkhead.config._command_line import WITHOUT_APP, CommandLine
+from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 
 
 @dataclass(frozen=True)

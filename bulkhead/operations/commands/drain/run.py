@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.config.applications import qualified
 from bulkhead.config.description.background import needs_workers
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import SettingsError
 from bulkhead.operations.commands.drain import server, worker
@@ -91,7 +91,8 @@ def _worker_clusters(
 
 def chosen(pools: Sequence[ServerPool], name: str | None, suffix: str = "") -> Sequence[ServerPool]:
     """The named pool, or all of them."""
-    matching = [pool for pool in pools if name is None or pool.name in (name, qualified(name, suffix))]
+    own = Footprint.of_suffix(suffix)
+    matching = [pool for pool in pools if name is None or pool.name in (name, own.pool(name))]
     if not matching:
         raise SettingsError(
             f"The application has no pool {name!r}.",

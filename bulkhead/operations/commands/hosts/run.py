@@ -20,7 +20,7 @@ from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, SettingsError
-from bulkhead.operations.commands.hosts import _marks, leftovers, release
+from bulkhead.operations.commands.hosts import leftovers, marks, release
 from bulkhead.operations.commands.hosts.plan import Plan, make, make_tier_removal, memberships_of
 from bulkhead.operations.skeleton import playbooks, rolling
 from bulkhead.operations.skeleton.membership import ADD, REMOVE, Membership, Peers
@@ -148,7 +148,7 @@ class Change:
         self._inventory = survey.inventory
         self._memberships = memberships_of(survey)
         self._deliveries = list(release.deliveries(survey, connections, plan.join))
-        self._marks = list(_marks.inherited(survey, connections, plan.join))
+        self._marks = list(marks.inherited(survey, connections, plan.join))
         # Only addresses that respond now have to respond afterwards.
         is_balancer_leaving = not plan.tiers or "load_balancers" in plan.tiers
         self._closing = [
@@ -351,7 +351,7 @@ class Change:
         command = f"mkdir -p /var/lib/bulkhead && {command}"
         self._actions.run(self._inventory.host(name), command, timeout_seconds=COMMAND_SECONDS)
 
-    def _inherit(self, mark: _marks.Mark, _report: Report) -> None:
+    def _inherit(self, mark: marks.Mark, _report: Report) -> None:
         """Before the converge, so that the host's services never run without the mark."""
         command = f"install -D --mode=644 /dev/stdin {mark.path}"
         host = self._inventory.host(mark.host)

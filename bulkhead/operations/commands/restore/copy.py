@@ -6,9 +6,10 @@ import secrets
 from collections.abc import Mapping
 from datetime import UTC, datetime
 
-from bulkhead.cluster.connections import Connections, ssh_command
+from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import past_operations
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, RefusedError, SettingsError

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.relay import relay
-from bulkhead.config._command_line import WITHOUT_APP, CommandLine
+from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.inventory import Inventory, load_environment
 from bulkhead.config.places import ansible_inventory
 from bulkhead.config.problem import listed
@@ -22,7 +22,6 @@ from bulkhead.operations.commands.restore.fill_hosts import (
     SourceEnvironment,
     TargetEnvironment,
 )
-from bulkhead.operations.commands.restore.replacement import PROGRESS_SECONDS as PROGRESS_SECONDS
 from bulkhead.operations.commands.restore.replacement import Replacement
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.status.units import byte_count

@@ -12,16 +12,14 @@ from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.relay import End, Writer, relay
 from bulkhead.errors import FailedError, HostError, RefusedError
-from bulkhead.operations.commands.restore import _dumps, fill
+from bulkhead.operations.commands.restore import dumps, fill
 from bulkhead.operations.commands.restore.fill_hosts import INCOMING, Database, TargetEnvironment
-from bulkhead.operations.commands.restore.replacement import DISK_CHECK_SECONDS as DISK_CHECK_SECONDS
 from bulkhead.operations.commands.restore.replacement import Replacement
 from bulkhead.operations.skeleton.moment import moment_of
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.status.units import byte_count
 from bulkhead.terminal.text import plural
 
-EXPANSION = _dumps.Archive.expansion
 _VERSION = 17  # of PostgreSQL, as in the role postgres
 _NEWER = (
     f"The cluster runs PostgreSQL {_VERSION}. Create the dump with `pg_dump --format=plain`, and remove what "
@@ -40,7 +38,7 @@ class LoadPlan:
 
 
 def operate(operation: Operation, connections: Connections, path: Path, *, backup: bool) -> None:
-    dump = _dumps.of_path(path)
+    dump = dumps.of_path(path)
     with operation.locked(connections) as actions:
         target = TargetEnvironment(operation.inventory, connections, actions)
         old = target.inspect()
@@ -86,7 +84,7 @@ def operate(operation: Operation, connections: Connections, path: Path, *, backu
         operation.say(line)
 
 
-def _inspect(dump: _dumps.Archive, target: TargetEnvironment) -> _dumps.Contents:
+def _inspect(dump: dumps.Archive, target: TargetEnvironment) -> dumps.Contents:
     try:
         return dump.inspect(target)
     except HostError as error:

@@ -122,7 +122,7 @@ def _start_restore(
             "Patroni is paused, so it would not start the restored database.",
             hint=f"On {paused}, run: sudo patronictl resume --wait",
         )
-    absent = getattr(databases, "absent", ())  # not part of the released protocol
+    absent = databases.absent
     if absent and (older := [member.host for member in members.values() if member.format < 3]):
         raise RefusedError(
             f"{listed(absent)} cannot be reached, and {listed(older)} cannot restore without it yet.",

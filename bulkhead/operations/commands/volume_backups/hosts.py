@@ -9,9 +9,10 @@ from itertools import chain
 from typing import Any, Protocol
 
 from bulkhead.cluster import volume_backups
-from bulkhead.cluster.connections import Connections, ssh_command
+from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import NOT_INSTALLED, Program, last_line
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.filers import pairs_of
 from bulkhead.config.inventory import Inventory

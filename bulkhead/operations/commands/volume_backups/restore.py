@@ -13,8 +13,9 @@ from datetime import UTC, datetime
 from itertools import chain
 from typing import Any
 
-from bulkhead.cluster.connections import Connections, ssh_command
+from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import CancelledError, FailedError, RefusedError, SettingsError
 from bulkhead.operations.commands.volume_backups.hosts import (

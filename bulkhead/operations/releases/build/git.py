@@ -15,8 +15,6 @@ from pathlib import Path
 from bulkhead.errors import SettingsError
 from bulkhead.node.credentials import git_environment, is_ambiguous, separated, without_credentials
 
-__all__ = ["checkout", "commit_of", "environment", "is_url", "without_credentials"]
-
 URL = re.compile(r"(https?|ssh|git|file)://.+|[\w.-]+@[\w.-]+:.+")
 COMMIT = re.compile(r"[0-9a-f]{7,64}")
 # Git sets these for its hooks, where they point to another repository.

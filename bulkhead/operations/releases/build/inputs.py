@@ -16,7 +16,7 @@ from bulkhead.config.description.application import Application
 from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.errors import SettingsError
 from bulkhead.node import build_release
-from bulkhead.operations.releases.build import _local_files, _modules, indexes, requirements, source
+from bulkhead.operations.releases.build import indexes, local_files, modules, requirements, source
 from bulkhead.operations.releases.build.requirements import Requirements
 from bulkhead.operations.releases.build.source import Source, SourceFile, source_files
 from bulkhead.operations.releases.manifest import Platform
@@ -42,7 +42,7 @@ def read(application: Application, revision: str = "", varying: Collection[str] 
         for path in (*required.directories, *required.files):
             if path not in files and not (opened.root / path).is_relative_to(opened.project):
                 files |= {file.path: file for file in _below(opened, path)}
-        warnings = _local_files.ignored_warnings(opened, list(files.values()))
+        warnings = local_files.ignored_warnings(opened, list(files.values()))
         try:
             requirements.require_locked_sources(required)
         except SettingsError as error:
@@ -57,11 +57,11 @@ def read(application: Application, revision: str = "", varying: Collection[str] 
                 *application.aliases,
                 *varying,
             }
-            files = {path: _local_files.without_variables(file, given) for path, file in files.items()}
+            files = {path: local_files.without_variables(file, given) for path, file in files.items()}
         elif lock := required.lock:  # their builders may be unable to reach the index that the lock names
             required = replace(required, lock=lambda python: indexes.without_origins(lock(python)))
         files |= {file.path: file for file in _added(application, opened.directory)}
-        in_order = _modules.completed(list(files.values()), opened.directory)
+        in_order = modules.completed(list(files.values()), opened.directory)
         return Inputs(in_order, opened.directory, opened.commit, required, warnings)
 
 

@@ -17,7 +17,7 @@ from bulkhead.config.sources.ansible_values import resolved
 from bulkhead.config.tiers import tiers_of
 from bulkhead.errors import CommandError, HostError, SettingsError, UnreachableError
 from bulkhead.node.credentials import is_ambiguous
-from bulkhead.operations.releases.build import _modules, additions, inputs, unit
+from bulkhead.operations.releases.build import additions, inputs, modules, unit
 from bulkhead.operations.releases.build.inputs import Inputs, lock_key, release_id, source_archive
 from bulkhead.operations.releases.build.placeholders import placeholders
 from bulkhead.operations.releases.build.poetry import allows
@@ -56,10 +56,6 @@ def _reachable_builder(inventory: Inventory, connections: Connections, say: Say)
         else:
             return builder
     return first
-
-
-def platform_of(connections: Connections, builder: Host) -> Platform:
-    return _about(connections, builder)[0]
 
 
 def _about(connections: Connections, builder: Host, needed_format: int = FORMAT) -> tuple[Platform, str]:
@@ -115,7 +111,7 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
             say(f"Locked them in {file}. Releases with the same requirements reuse this lock.")
         lock, resolved_lock = file.read_text(), file.name
     has_bucket = bool(inventory.variables.get("uploads_s3") or inventory.hosts("object_stores"))
-    for warning in _modules.warnings(build_inputs.files) if has_bucket else ():
+    for warning in modules.warnings(build_inputs.files) if has_bucket else ():
         say(warning)
     lock, notes = additions.completed(lock, has_bucket=has_bucket)
     release = release_id(application, build_inputs.files, platform, lock, bundled)

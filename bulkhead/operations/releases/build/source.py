@@ -14,6 +14,7 @@ from typing import Any
 from bulkhead.config import places
 from bulkhead.config.description.application import Application
 from bulkhead.errors import SettingsError
+from bulkhead.node.credentials import without_credentials
 from bulkhead.operations.releases.build import git
 
 # Excluded if the source is not in a Git work tree. In a work tree, .gitignore decides.
@@ -51,7 +52,7 @@ def opened(application: Application, revision: str = "") -> Iterator[Source]:
     ref = revision.removesuffix("-dirty")
     if git.is_url(application.source):
         with git.checkout(application.source, ref or application.ref) as (root, commit):
-            yield _source(root, application, commit, git.without_credentials(application.source))
+            yield _source(root, application, commit, without_credentials(application.source))
         return
     root = places.source(application.source)
     if not root.is_dir():

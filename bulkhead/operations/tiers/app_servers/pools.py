@@ -8,7 +8,8 @@ from dataclasses import dataclass
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.haproxy import RuntimeApi, Statistics
-from bulkhead.config.description.application import Application, HttpPool
+from bulkhead.config.description.application import Application
+from bulkhead.config.description.pools import HttpPool
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import Error
 from bulkhead.node.application.health import ANY_PAGE

@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from bulkhead.config._command_line import WITHOUT_APP, CommandLine
+from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.description.checks import Checks
 from bulkhead.errors import RefusedError
 

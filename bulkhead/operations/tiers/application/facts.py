@@ -8,7 +8,7 @@ from typing import Any
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.waiting import poll_until
-from bulkhead.config._command_line import WITHOUT_APP, CommandLine
+from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.description.application import Application
 from bulkhead.config.description.background import needs_workers, services_of
 from bulkhead.config.inventory import Host, Inventory

@@ -7,10 +7,11 @@ from functools import partial
 from typing import Protocol
 
 from bulkhead.cluster import rabbitmq
-from bulkhead.cluster.programs import REFUSED, Program
+from bulkhead.cluster.programs import Program
 from bulkhead.config.problem import listed
 from bulkhead.errors import HostError, RefusedError
 from bulkhead.node.brokers.rabbitmq_member import START_SECONDS, STOP_SECONDS
+from bulkhead.node.errors import REFUSED
 from bulkhead.operations.skeleton.facade import Facade
 from bulkhead.operations.skeleton.service import LiveTier, Report, Service, wait_until_passes
 from bulkhead.status.host_facts import HostFacts

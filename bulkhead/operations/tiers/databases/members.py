@@ -43,7 +43,9 @@ class Members(Hosts, Protocol):
 
     def switch(self, leader: str, candidate: str, seconds: float) -> str: ...
 
-    def follow(self, old: str, new: str) -> None: ...
+    def prepare_follow(
+        self, old: str, new: str, seconds: float
+    ) -> AbstractContextManager[Callable[[], None]]: ...
 
 
 class RealMembers(Facade):
@@ -60,15 +62,10 @@ class RealMembers(Facade):
         result = probe.run(self._actions, self._hosts[leader], candidate, f"{seconds:g}", seconds=2 * seconds)
         return result.stdout.strip()
 
-    def follow(self, old: str, new: str) -> None:
-        """Repoints the other standbys to the new primary. If that fails, Patroni does it."""
-        with self.prepare_follow(old, new, FOLLOW_SECONDS) as follow:
-            follow()
-
     @contextmanager
     def prepare_follow(self, old: str, new: str, seconds: float) -> Iterator[Callable[[], None]]:
-        """Starts the commands of follow() in advance, so that clients do not wait for SSH and sudo. They
-        change nothing unless the yielded function is called within `seconds`."""
+        """Yields a function that repoints the other standbys to the new primary within `seconds`. Its
+        commands start in advance, so that clients do not wait for SSH and sudo. Patroni is the fallback."""
         addresses = [self._hosts[name].node_address for name in (old, new)]
         script = f"read -r _ || exit 0\n{FOLLOW}"
         command = shlex.join(["runuser", "-u", "postgres", "--", "bash", "-c", script, "follow", *addresses])

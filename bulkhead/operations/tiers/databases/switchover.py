@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from dataclasses import dataclass
 
 from bulkhead.cluster import patroni
@@ -11,7 +10,6 @@ from bulkhead.errors import Error, FailedError, RefusedError
 from bulkhead.operations.tiers.databases.members import (
     STATUS,
     Members,
-    RealMembers,
     cluster_of,
     why_ineligible,
 )
@@ -70,11 +68,7 @@ def _why_lagging(name: str, cluster: patroni.PostgresCluster) -> str:
 def hand_over(planned: Switchover, members: Members) -> None:
     """Returns when the candidate accepts writes. If it is the primary itself, it restarts in place."""
     members.work(planned.leader, CHECKPOINT, HAND_OVER_SECONDS)
-    prepared = (  # the released protocol has only follow()
-        members.prepare_follow(planned.leader, planned.candidate, HAND_OVER_SECONDS)
-        if isinstance(members, RealMembers)
-        else nullcontext(lambda: members.follow(planned.leader, planned.candidate))
-    )
+    prepared = members.prepare_follow(planned.leader, planned.candidate, HAND_OVER_SECONDS)
     with prepared as follow, members.clients_held() as redirect:
         if reason := members.switch(planned.leader, planned.candidate, HAND_OVER_SECONDS):
             action = "restart" if planned.candidate == planned.leader else f"take over from {planned.leader}"

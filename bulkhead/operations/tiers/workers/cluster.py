@@ -16,7 +16,7 @@ from bulkhead.cluster import ledger, rabbitmq
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import poll_until
-from bulkhead.config._command_line import WITHOUT_APP, CommandLine
+from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.description.background import needs_workers, services_of
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed

@@ -2,18 +2,11 @@
 
 from __future__ import annotations
 
-from bulkhead.config._footprint import Footprint
 from bulkhead.config.description.background import needs_workers
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.tiers import CATCH_UP_UNIT
-from bulkhead.node.release.host import DRAIN_MARK
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.survey import Survey
-
-# A released name: the paths of Footprint, without the suffix.
-FILES = (
-    *(f"/etc/bulkhead/release{{}}.d/{name}.json" for name in ("celery", "processes", "timers")),
-    f"{DRAIN_MARK}{{}}",
-)
 
 
 class Workers(Membership):

@@ -17,7 +17,7 @@ from bulkhead.status.host_facts import Etcd, EtcdMember, Operations, parse_etcd_
 from bulkhead.status.judge import Judge
 from bulkhead.status.pools import Pool, Seen, in_roles, misplaced, pool_of
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
-from bulkhead.status.tiers.databases import _collations, backups, members, screen
+from bulkhead.status.tiers.databases import backups, members, screen
 from bulkhead.status.tiers.databases.members import PGBOUNCER, leader_of, streams
 
 # On databases, if the application's description asks for it.
@@ -95,7 +95,7 @@ def _parse(response: Response) -> Fields:
 
 
 def _check(judge: Judge) -> Fields:
-    _collations.check(judge)
+    _check_collations(judge)
     has_backups = not upgrade.predates_backups(judge)
     return {
         "database": members.database(judge),
@@ -114,3 +114,21 @@ STATUS = TierStatus(
     sections=screen.sections,
     back_ends={f"postgres_{role}": partial(_postgres_pool, role=role) for role in ("primary", "replica")},
 )
+
+
+def _check_collations(judge: Judge) -> None:
+    application = judge.inventory.application
+    name, described = application.get("name", ""), application.get("collation")
+    for node in judge.reached("databases"):
+        if not (node.patroni and node.patroni.writable):
+            continue
+        watch = node.patroni.watch
+        if name in watch.stale_collations:
+            message = f"the collation version of the database {name} has changed: its indexes can miss rows"
+            hint = "rebuild the indexes (docs/databases.md#sort-order)"
+            judge.report(Code.postgres_collation_outdated, node.host, message, hint)
+        actual = watch.collations.get(name)
+        if described and actual and described.lower() != actual.lower():
+            message = f"the database {name} has the collation {actual}, but the description has {described}"
+            hint = f"set `collation: {actual}`, or reload the data (docs/databases.md#sort-order)"
+            judge.report(Code.postgres_collation_differs, node.host, message, hint)

@@ -9,7 +9,7 @@ from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import HostError
 from bulkhead.operations.tiers.databases.restore.program import (
     POLL_SECONDS,
-    _RestoreProgram,
+    RestoreProgram,
 )
 from bulkhead.terminal.screen import clock
 
@@ -17,7 +17,7 @@ BACKUP_UNIT = "postgres-backup@before-restore.service"
 PROGRESS_SECONDS = 30
 
 
-class _Backups(_RestoreProgram):
+class Backups(RestoreProgram):
     def back_up_present(self, host: str, note: Callable[[str], None]) -> str:
         """Takes a backup on the primary, and returns its label."""
         self._act(host, f"systemctl start --no-block {BACKUP_UNIT}", 60)

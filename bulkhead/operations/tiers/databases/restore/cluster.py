@@ -6,17 +6,18 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from bulkhead.cluster import patroni
-from bulkhead.cluster.connections import Connections, ssh_command
+from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import Entry
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import LOCAL_HAPROXY, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, RefusedError
 from bulkhead.operations.skeleton.moment import END, Moment, moment_of
 from bulkhead.operations.tiers.databases.restore import clients
-from bulkhead.operations.tiers.databases.restore.backups import _Backups
-from bulkhead.operations.tiers.databases.restore.members import SERVE_SECONDS, _members, _PatroniMembers
+from bulkhead.operations.tiers.databases.restore.backups import Backups
+from bulkhead.operations.tiers.databases.restore.members import SERVE_SECONDS, PatroniMembers, members_of
 from bulkhead.operations.tiers.databases.restore.plan import DatabaseHost, RestorePlan
 from bulkhead.operations.tiers.databases.restore.program import (
     POLL_SECONDS,
@@ -31,6 +32,8 @@ from bulkhead.status.host_facts import HostFacts
 
 class Databases(Protocol):
     """What the steps of a restore do to the hosts. RealDatabases and its bases describe each method."""
+
+    absent: tuple[str, ...]
 
     def inspect(self) -> Mapping[str, DatabaseHost]: ...
 
@@ -69,7 +72,7 @@ class Databases(Protocol):
     def back_up(self, host: str) -> None: ...
 
 
-class RealDatabases(_PatroniMembers, _Backups):
+class RealDatabases(PatroniMembers, Backups):
     parts = tier_parts("databases")
 
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
@@ -84,7 +87,7 @@ class RealDatabases(_PatroniMembers, _Backups):
         unreachable = [node for node in nodes.values() if node.unreachable is not None]
         # Once the primary has dropped a member, that one cannot be promoted while the others are stopped.
         has_primary = any(node.patroni and node.patroni.writable for node in nodes.values())
-        if unreachable and (not has_primary or any(node.host in _members(nodes) for node in unreachable)):
+        if unreachable and (not has_primary or any(node.host in members_of(nodes) for node in unreachable)):
             raise RefusedError(
                 f"{listed(node.host for node in unreachable)} cannot be reached "
                 f"({unreachable[0].unreachable}), and could still become the primary with the old data.",
@@ -99,7 +102,7 @@ class RealDatabases(_PatroniMembers, _Backups):
         for name, report in reports.items():
             if isinstance(report, Error):
                 raise report
-            members[name] = member_of(nodes[name], report, _members(nodes))
+            members[name] = member_of(nodes[name], report, members_of(nodes))
         return members
 
     def leave_out(self, hosts: Sequence[str]) -> None:
@@ -107,7 +110,7 @@ class RealDatabases(_PatroniMembers, _Backups):
 
     def member(self, host: str) -> DatabaseHost:
         nodes = self._nodes()
-        return member_of(nodes[host], self._query(host, "look"), _members(nodes))
+        return member_of(nodes[host], self._query(host, "look"), members_of(nodes))
 
     def migrations_since(self, host: str, at: float, past: Sequence[Sequence[Entry]]) -> list[str]:
         return clients.migrations_since(self._inventory, self.connections, host, at, past)

@@ -17,7 +17,7 @@ from bulkhead.operations.tiers.databases.restore.program import (
     PROGRAM,
     STOP_SECONDS,
     STUCK_SECONDS,
-    _RestoreProgram,
+    RestoreProgram,
 )
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.units import byte_count
@@ -29,7 +29,7 @@ CAUSE = rf"{FAILURE}|^ERROR|^\[\d+\] (FATAL|PANIC)"
 MOST_FAILURES = 6
 
 
-class _PatroniMembers(_RestoreProgram):
+class PatroniMembers(RestoreProgram):
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
         super().__init__(inventory, connections, actions, fencing.members(inventory, connections))
         self._started: dict[str, float] = {}  # when this operation started Patroni
@@ -82,7 +82,7 @@ class _PatroniMembers(_RestoreProgram):
         reported = ""
         while time.monotonic() < until:
             nodes = self._nodes()
-            members = _members(nodes)
+            members = members_of(nodes)
             member = members.get(host)
             if follows(members, host):
                 return
@@ -111,7 +111,7 @@ class _PatroniMembers(_RestoreProgram):
         return HostError(host, f"{problem}{cause}.", hint=f"bulkhead logs {host} --unit patroni")
 
 
-def _members(nodes: Mapping[str, HostFacts]) -> dict[str, patroni.PatroniMember]:
+def members_of(nodes: Mapping[str, HostFacts]) -> dict[str, patroni.PatroniMember]:
     """The primary's view, or that of any member that responds."""
     views = sorted(
         (node.patroni for node in nodes.values() if node.patroni), key=lambda view: not view.writable

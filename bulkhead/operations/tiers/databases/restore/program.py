@@ -7,9 +7,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bulkhead.cluster.programs import NOT_INSTALLED, REFUSED, Program
+from bulkhead.cluster.programs import NOT_INSTALLED, Program
 from bulkhead.cluster.waiting import poll_until, retry_until
 from bulkhead.errors import CommandError, HostError
+from bulkhead.node.errors import REFUSED
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.moment import END, Moment
 from bulkhead.operations.tiers.databases.restore.choice import source_from
@@ -48,7 +49,7 @@ class Order:
         return " ".join([*options, *(["--fence"] if self.fence else [])])
 
 
-class _RestoreProgram(Remote):
+class RestoreProgram(Remote):
     def is_outdated(self, host: str) -> bool:
         """Whether its program is older than format 2. Unlike `inspect`, this waits for no repository."""
         return PROGRAM.run(self._connections, self._hosts[host], "survey", "--help", check=False).code != 0

@@ -16,8 +16,8 @@ from ansible.errors import AnsibleError
 from ansible.template import Templar
 
 from bulkhead.config.applications import OVERLAY
-from bulkhead.config.sources.ansible_scope import _VARIABLES_OF, scope
-from bulkhead.preflight.typos import _defined_in
+from bulkhead.config.sources.ansible_scope import VARIABLES_OF, scope
+from bulkhead.preflight.typos import defined_in
 
 _FIRST = ""  # the scope of the first application
 # These read variables that a template does not name, and that may differ between hosts or applications.
@@ -32,7 +32,7 @@ class Scopes:
         """`results` is shared with the other hosts."""
         self._source, self._templar, self._results = source, templar, results
         # Not the operator's own variables: one in a branch that is not taken may run a lookup.
-        self._derived = _defined_in("inventories/shared/group_vars/*/*.yml") | OVERLAY.keys()
+        self._derived = defined_in("inventories/shared/group_vars/*/*.yml") | OVERLAY.keys()
         self._variables: dict[str, dict[str, Any]] = {}
         self._started: set[tuple[str, str]] = set()
         self._fingerprints: dict[tuple[str, str], str] = {}  # of the evaluated variables
@@ -90,7 +90,7 @@ class Scopes:
     def _of(self, application: str) -> dict[str, Any]:
         if application not in self._variables:
             overlay = scope(application) if application else {}
-            self._variables[application] = {**self._source, **overlay, _VARIABLES_OF: self._of}
+            self._variables[application] = {**self._source, **overlay, VARIABLES_OF: self._of}
         return self._variables[application]
 
 

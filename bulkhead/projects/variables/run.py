@@ -13,24 +13,25 @@ from typing import Any
 import yaml
 
 from bulkhead.config import applications, inventory
-from bulkhead.config.inventory import _Select
+from bulkhead.config.inventory import Select
 from bulkhead.config.places import project
 from bulkhead.config.secrets import APPLICATION_SECRETS
 from bulkhead.config.sources.ansible_values import Verbatim, first_template
 from bulkhead.errors import SettingsError
 from bulkhead.projects import vault
 from bulkhead.projects.applications.yaml_file import YamlFile, defining
-from bulkhead.projects.variables import _plan, _read
+from bulkhead.projects.variables import read
+from bulkhead.projects.variables.plan import Plan, decide
 from bulkhead.terminal import screen, streams
 
 _MAX_BYTES = 10_000_000
 _WIDTH = 100
 
 
-def operate(source: str | None, *, yes: bool, dry_run: bool, select: _Select | None = None) -> None:
-    variables = _read.variables(_content(source), source or "The input")
+def operate(source: str | None, *, yes: bool, dry_run: bool, select: Select | None = None) -> None:
+    variables = read.variables(_content(source), source or "The input")
     own, secrets = inventory.load(select), vault.opened()
-    plan = _plan.decide(variables, own.application, own.variables.get("application_environment") or ())
+    plan = decide(variables, own.application, own.variables.get("application_environment") or ())
     path = (
         ("application",)
         if own.footprint.is_first
@@ -73,9 +74,7 @@ def _content(source: str | None) -> bytes:
     return content
 
 
-def _described(
-    file: YamlFile, path: tuple[str, ...], plan: _plan.Plan, application: Mapping[str, Any]
-) -> str:
+def _described(file: YamlFile, path: tuple[str, ...], plan: Plan, application: Mapping[str, Any]) -> str:
     """The description with the plain values, and the names of the secrets."""
     if names := [name for name in plan.secrets if name not in (application.get("secrets") or ())]:
         entry = _as_block(file.entry(*path, "secrets") or "secrets:\n")
@@ -115,9 +114,7 @@ def _as_block(entry: str) -> str:
     return f"{key.value}:{comment}\n" + "".join(f"  {item}\n" for item in items)
 
 
-def _summary(
-    plan: _plan.Plan, own: inventory.Inventory, present: Mapping[str, Any], file: Path
-) -> Iterator[str]:
+def _summary(plan: Plan, own: inventory.Inventory, present: Mapping[str, Any], file: Path) -> Iterator[str]:
     def section(title: str, names: list[str]) -> list[str]:
         lines = textwrap.wrap(", ".join(names), _WIDTH, initial_indent="  ", subsequent_indent="  ")
         return [f"{title}:", *lines] if names else []

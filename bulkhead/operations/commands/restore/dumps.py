@@ -18,9 +18,17 @@ from typing import IO, cast
 
 from bulkhead.cluster.relay import End
 from bulkhead.errors import SettingsError
-from bulkhead.operations.commands.restore import _plain_dump, dump_file
+from bulkhead.operations.commands.restore import plain_dump
 from bulkhead.operations.commands.restore.fill_hosts import TargetEnvironment
 
+MAGIC = b"PGDMP"
+CHUNK_BYTES = 2**16
+# Providers add these to every database. They have no data of the application.
+PROVIDERS_EXTENSIONS = ("plpgsql", "pg_stat_statements")
+_EXTENSION = re.compile(r'^CREATE EXTENSION IF NOT EXISTS "?(.+?)"? WITH SCHEMA "?(.+?)"?;$', re.MULTILINE)
+_ENTRY = re.compile(r"^(\d+); \d+ \d+ (.*)", re.MULTILINE)
+# Only a superuser could restore these.
+_PRIVILEGED = ("EVENT TRIGGER ", "COMMENT - EVENT TRIGGER ", "COMMENT - EXTENSION ")
 _TOC = "toc.dat"
 _GZIP = b"\x1f\x8b"
 _VERSION = re.compile(r"Dumped (?:from database|by pg_dump) version:? (\d+)")
@@ -65,9 +73,7 @@ class Archive:
 
     def inspect(self, target: TargetEnvironment) -> Contents:
         listing, schema = (self._read(target, options) for options in ("--list", "--schema-only --file=-"))
-        return Contents(
-            listing.count(" TABLE DATA "), dump_file.extensions(schema), _version(listing), listing
-        )
+        return Contents(listing.count(" TABLE DATA "), _extensions_in(schema), _version(listing), listing)
 
     def _read(self, target: TargetEnvironment, options: str) -> str:
         with _opened(self.path) as file:
@@ -75,12 +81,12 @@ class Archive:
 
     def reader(self, target: TargetEnvironment, contents: Contents, schemas: Collection[str]) -> End:
         """The command that loads what `run` writes. `schemas`: those that exist already."""
-        return target.load_entries(dump_file.restorable(contents.listing, schemas))
+        return target.load_entries(restorable(contents.listing, schemas))
 
     def run(self, receive: Callable[[bytes], object], _input: str | IO[bytes]) -> None:
         """As the writer of a relay."""
         with _opened(self.path) as file:
-            while chunk := file.read(dump_file.CHUNK_BYTES):
+            while chunk := file.read(CHUNK_BYTES):
                 receive(chunk)
 
 
@@ -98,13 +104,13 @@ class _Plain(Archive):
         with _opened(self.path) as file:
             version = _version(file.read(4096).decode(errors="replace"))
             self.expansion = self.expansion if isinstance(file, gzip.GzipFile) else 2
-        self._contents = Contents(len(tables), dump_file.extensions("\n".join(extensions)), version)
+        self._contents = Contents(len(tables), _extensions_in("\n".join(extensions)), version)
 
-    def _parts(self) -> Iterator[_plain_dump.Part]:
+    def _parts(self) -> Iterator[plain_dump.Part]:
         with _opened(self.path) as file:
             if file.read(len(codecs.BOM_UTF8)) != codecs.BOM_UTF8:
                 file.seek(0)
-            yield from _plain_dump.parts(file, str(self.path))
+            yield from plain_dump.parts(file, str(self.path))
 
     def inspect(self, target: TargetEnvironment) -> Contents:  # noqa: ARG002 - no host is needed
         return self._contents
@@ -116,9 +122,9 @@ class _Plain(Archive):
     def run(self, receive: Callable[[bytes], object], _input: str | IO[bytes]) -> None:
         # The dump cannot know this key, so it cannot leave psql's restricted mode.
         chunk = bytearray(f"\\restrict {secrets.token_hex(32)}\n".encode())
-        for text in _plain_dump.loadable(self._parts(), self._schemas, dump_file.PROVIDERS_EXTENSIONS):
+        for text in plain_dump.loadable(self._parts(), self._schemas, PROVIDERS_EXTENSIONS):
             chunk += text
-            if len(chunk) >= dump_file.CHUNK_BYTES:
+            if len(chunk) >= CHUNK_BYTES:
                 receive(bytes(chunk))
                 chunk.clear()
         receive(bytes(chunk))
@@ -145,12 +151,12 @@ class _Directory(Archive):
         return target.read_dump(archive, options, is_directory=True)
 
     def reader(self, target: TargetEnvironment, contents: Contents, schemas: Collection[str]) -> End:
-        self._entries = "".join(f"{id}\n" for id in dump_file.restorable(contents.listing, schemas)).encode()
+        self._entries = "".join(f"{id}\n" for id in restorable(contents.listing, schemas)).encode()
         return target.load_directory()
 
     def run(self, receive: Callable[[bytes], object], _input: str | IO[bytes]) -> None:
         sink = cast(IO[bytes], SimpleNamespace(write=receive))
-        with tarfile.open(fileobj=sink, mode="w|", bufsize=dump_file.CHUNK_BYTES, dereference=True) as tar:
+        with tarfile.open(fileobj=sink, mode="w|", bufsize=CHUNK_BYTES, dereference=True) as tar:
             for file in self._files:
                 tar.add(file, file.name)
             (entry := tarfile.TarInfo("entries")).size = len(self._entries)
@@ -175,7 +181,7 @@ def _directory(path: Path) -> Archive:
 def _file(path: Path) -> Archive:
     with _opened(path) as file:
         start = file.read(4096)
-    if start.startswith(dump_file.MAGIC) or re.match(rb"(?s)toc\.dat\0.{249}ustar", start):
+    if start.startswith(MAGIC) or re.match(rb"(?s)toc\.dat\0.{249}ustar", start):
         return Archive(path)
     if re.search(rb"(?m)^-- PostgreSQL database dump\s*$", start) and b"cluster dump" not in start:
         return _Plain(path)
@@ -199,3 +205,20 @@ def _opened(path: Path) -> Iterator[IO[bytes]]:
 
 def _version(header: str) -> int:
     return max(map(int, _VERSION.findall(header)), default=0)
+
+
+def _extensions_in(schema_sql: str) -> dict[str, str]:
+    """The schema of each extension that the application may need."""
+    return {
+        name: schema for name, schema in _EXTENSION.findall(schema_sql) if name not in PROVIDERS_EXTENSIONS
+    }
+
+
+def restorable(contents: str, existing_schemas: Collection[str]) -> list[str]:
+    """The ids of the entries in `pg_restore --list` that a role without privileges must restore."""
+    omitted = (
+        *_PRIVILEGED,
+        *(f"EXTENSION - {name} " for name in PROVIDERS_EXTENSIONS),
+        *(f"SCHEMA - {name} " for name in ("public", *existing_schemas)),
+    )
+    return [number for number, entry in _ENTRY.findall(contents) if not entry.startswith(omitted)]

@@ -13,7 +13,7 @@ from dataclasses import replace
 from dotenv.parser import parse_stream
 
 from bulkhead.config.problem import listed
-from bulkhead.node.app_check._env_files import is_env_file
+from bulkhead.node.app_check.variables import is_env_file
 from bulkhead.operations.releases.build import git
 from bulkhead.operations.releases.build.source import Source, SourceFile
 

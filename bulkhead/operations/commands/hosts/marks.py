@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from bulkhead.cluster.connections import Connections, answers_of
-from bulkhead.config._footprint import Footprint
+from bulkhead.config.footprint import Footprint
 from bulkhead.config.inventory import Host
 from bulkhead.node.load_balancers.probe import DRAIN_MAP
 from bulkhead.operations.skeleton.survey import Survey

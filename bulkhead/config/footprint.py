@@ -35,7 +35,7 @@ class Footprint:
 
     @classmethod
     def of_suffix(cls, suffix: str) -> Footprint:
-        """For roles and released functions, which get only the suffix. Its ports are not valid."""
+        """For callers that have only the suffix. Its ports are not valid."""
         return cls(suffix[1:])
 
     @property
