@@ -155,7 +155,6 @@ VARIABLES = (
     "application_slots",
     "cloud",
     "haproxy_public_addresses",
-    "journal_upload_enabled",
     "postgres_import_peers",
     *{port.variable for tier in TIERS.values() for port in tier.all_ports} - {"", POOLS},
 )
@@ -185,9 +184,7 @@ def rules(
         destinations = tuple(f"{address}/0" if address.is_unspecified else str(address) for address in served)
         accepted.append(Rule("public", "tcp", _texts((*WEB_PORTS, *listen_ports)), EVERYONE, destinations))
     overrides = {**variables, POOLS: list(pool_ports)}
-    everywhere = [NODE_METRICS.scraped_port]
-    if variables.get("journal_upload_enabled"):
-        everywhere.append(JOURNAL_PORT)
+    everywhere = (NODE_METRICS.scraped_port, JOURNAL_PORT)
     for port in dict.fromkeys((*(port for tier in tiers for port in tier.all_ports), *everywhere)):
         slots = variables.get("application_slots", ()) if port.per_application else ()
         numbers = (*_numbers(port, overrides), *_texts(port.first + slot for slot in slots))

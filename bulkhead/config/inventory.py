@@ -55,6 +55,10 @@ class Host:
         """That of the application for which the inventory was read."""
         return str(self.variables.get("application_suffix", ""))
 
+    @property
+    def has_firewall(self) -> bool:
+        return self.variables.get("firewall_enabled", True) is True
+
     def literal(self, variable: str, default: Any = None) -> Any:
         """The value of a variable; an error if it is a template."""
         value = self.variables.get(variable, default)

@@ -10,7 +10,7 @@ import ipaddress
 from dataclasses import dataclass
 
 from bulkhead.config.cloud import GROUPS, Cloud
-from bulkhead.config.tiers import TIERS
+from bulkhead.config.tiers import JOURNAL_PORT, TIERS
 
 NAMES = {group: TIERS[group].prefix for group in GROUPS}
 ZONE_PREFIX = 18  # four networks in a /16
@@ -105,6 +105,10 @@ def openings(cloud: Cloud) -> tuple[Opening, ...]:
         accepted.append(Opening(group, "tcp", 22, 22, (OPERATORS,), "SSH"))
         # Packets in the cloud can be larger than those of the internet: 3/4 is "fragmentation needed".
         accepted.append(Opening(group, "icmp", 3, 4, (EVERYONE,), "path MTU discovery"))
+        accepted += [
+            Opening(group, "tcp", JOURNAL_PORT.first, JOURNAL_PORT.first, (sender,), JOURNAL_PORT.purpose)
+            for sender in cloud.groups
+        ]
         accepted += [
             Opening(group, port.protocol, port.first, port.last or port.first, sources, port.purpose)
             for port in dict.fromkeys(

@@ -108,7 +108,7 @@ _BACKUP_PORTS = (
     Port(8432, ("databases",), "database backups", variable="pgbackrest_port"),
     Port(8433, ("filers", "object_stores", *_CLIENTS), "volume backups", variable="volume_backups_port"),
 )
-JOURNAL_PORT = Port(19532, ("all",), "journal upload")  # on every host, with journal_upload_enabled
+JOURNAL_PORT = Port(19532, ("all",), "journal upload")  # on every host
 ARCHIVE_PORT = Port(8434, _CLIENTS, "release archives, during a deploy")
 _CATCH_UP_PORT = Port(
     8435, _CLIENTS, "catch-up after a missed deploy", variable="release_catch_up_port", per_application=True

@@ -14,7 +14,7 @@ def check(cluster: Cluster) -> list[Problem]:
     for variables in cluster.hosts.values():
         if settings := {name: variables[name] for name in Settings.model_fields if name in variables}:
             problems += settings_problems(settings, groups, cluster.origin)
-    if any(variables.get("firewall_enabled") is True for variables in cluster.hosts.values()):
+    if any(variables.get("firewall_enabled", True) is True for variables in cluster.hosts.values()):
         problems += _clients_without_ipv4(cluster)
     return problems
 

@@ -91,8 +91,8 @@ def names_of(play: Play) -> set[str]:
             names |= own
             pending += included
     names.update(*(variables for name, variables in READ_BY_FILTERS.items() if name in names))
-    # converge_skipped follows from the digests.
-    return {SALT, *names} - {"groups", "hostvars", "vars", "converge_skipped"}
+    # converge_skipped follows from the digests, and converge_accepted only lets a play start.
+    return {SALT, *names} - {"groups", "hostvars", "vars", "converge_skipped", "converge_accepted"}
 
 
 @functools.cache

@@ -122,7 +122,6 @@ def _write_shared_hosts(state: Path, count: int, previous: str | None) -> None:
     has_monitors = count > 1 and (previous is None or "monitors:" in previous)
     monitors = layout.monitors_for(hosts, described, *groups) if has_monitors else []
     (directory / "hosts.yml").write_text(layout.hosts_file(hosts, described, monitors, groups))
-    (directory / "group_vars/all/firewall.yml").write_text("---\nfirewall_enabled: true\n")
     file = directory.parent / STORE_SETTINGS
     file.unlink(missing_ok=True)
     if has_store:

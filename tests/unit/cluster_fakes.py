@@ -33,10 +33,6 @@ ADDRESSES = [
     {"name": "public2", "address": "192.0.2.102", "kind": "public", "owner": "lb2"},
     {"name": "internal", "address": "192.0.2.103", "kind": "internal", "owner": "lb1"},
 ]
-DECIDED_DEFAULTS = (
-    *("base_unattended_security_updates", "base_disk_budget"),
-    *("pki_renew_on_deploy", "journal_upload_enabled", "rabbitmq_version"),
-)
 POOL = {"kind": "http", "port": 8001, "routes": [{"path": "/"}], "min_healthy": 1}
 
 
@@ -46,7 +42,6 @@ def listing(
     """The output of `ansible-inventory --list`."""
     common = {
         "environment_name": "example",
-        **dict.fromkeys(DECIDED_DEFAULTS, False),
         "virtual_addresses": ADDRESSES,
         "application": {
             "name": "forge",

@@ -11,12 +11,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 MEGABYTE = 2**20
-RESERVE = Path("/etc/bulkhead/disk-reserve")  # in MB. Role base writes it if the budget is on
+RESERVE = Path("/etc/bulkhead/disk-reserve")  # in MB. Role base writes it
 DISK_STATE = Path("/run/bulkhead-disk")  # of disk_watch.py
 # Builds and releases may use this much of the reserve, so that deploys still work when uploads have stopped.
 DEPLOY_ALLOWANCE_BYTES = 1024 * MEGABYTE
 # Only root and their owners can list these directories, so other users see just the first four.
-_PROTECTED = (
+PROTECTED = (
     *("/var/lib/postgresql", "/var/lib/pgbackrest", "/var/lib/etcd", "/var/lib/rabbitmq"),
     *("/var/lib/postgresql/*/*", "/var/lib/postgresql/*/*/pg_wal"),
 )
@@ -28,7 +28,7 @@ class ReserveError(OSError):
 
 
 def reserve_bytes(path: str | Path) -> int:
-    """0 without a budget, and on a file system with nothing to protect."""
+    """0 before the first converge, and on a file system with nothing to protect."""
     try:
         megabytes = int(RESERVE.read_text())
     except FileNotFoundError:
@@ -38,7 +38,7 @@ def reserve_bytes(path: str | Path) -> int:
 
 
 def protected_paths() -> list[str]:
-    return [path for pattern in _PROTECTED for path in glob.glob(pattern)]
+    return [path for pattern in PROTECTED for path in glob.glob(pattern)]
 
 
 def _device(path: str) -> int | None:

@@ -74,7 +74,7 @@ def is_partial(playbook: str, arguments: Sequence[str]) -> bool:
 
 
 def has_firewall(inventory: Inventory) -> bool:
-    return any(host.variables.get("firewall_enabled") for host in inventory.everyone.values())
+    return any(host.has_firewall for host in inventory.everyone.values())
 
 
 def run_playbook(

@@ -100,17 +100,9 @@ class Environment:
 
     def _settings(self) -> Iterator[str]:
         yield from ("---", f"environment_name: {self.name}")
-        yield "firewall_enabled: true  # only SSH and the site's ports are public"
-        yield "base_unattended_security_updates: true  # the cluster's own services need `bulkhead patch`"
-        yield "base_disk_budget: true  # uploads and builds cannot fill the disk (docs/disks.md)"
-        yield "pki_renew_on_deploy: true  # those between the hosts"
-        yield "journal_upload_enabled: true  # with several hosts, `logs` still has a dead one's errors"
-        yield "# Releases that Bulkhead pins, because Debian's have known bugs (docs/maintenance.md)."
-        yield from ('etcd_version: "3.5"', "postgres_patroni: pypi", 'rabbitmq_version: "4.2"')
         if self.domains:
             yield f"public_names: {layout.inline(list(self.domains))}"
             yield "acme_enabled: true  # certificates from Let's Encrypt; this accepts its terms of service"
-            yield "haproxy_hsts_seconds: 300  # browsers insist on HTTPS; raise it to 31536000 later"
         if len(self.domains) > 1:
             yield f"redirect_other_names: false  # true: they redirect to {self.domains[0]}"
         if self.name != NAME:

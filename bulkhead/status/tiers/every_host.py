@@ -12,7 +12,7 @@ from bulkhead.config.monitoring import journal_receivers
 from bulkhead.config.tiers import JOURNAL_PORT
 from bulkhead.node.application.memory_use import memory_use
 from bulkhead.node.monitors.probe import uploads_journal
-from bulkhead.status import _defaults, drift, hosts, memory, updates
+from bulkhead.status import drift, hosts, memory, updates
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Updates
 from bulkhead.status.hosts import Releases
@@ -76,9 +76,8 @@ def _sections(view: View) -> list[Section]:
 
 
 def _request(request: Request) -> None:
-    if request.host.variables.get("base_disk_budget"):
-        request.services.append("bulkhead-disk.service")
-    if request.host.variables.get("journal_upload_enabled") and len(request.inventory.everyone) > 1:
+    request.services.append("bulkhead-disk.service")
+    if len(request.inventory.everyone) > 1:
         request.services.append("bulkhead-journal-tls.service")
         request.parts.append(uploads_journal)
     if request.is_in("app_servers") or request.is_in("workers"):
@@ -113,12 +112,18 @@ def _check_journal_copies(judge: Judge) -> None:
             judge.report(Code.journal_not_uploaded, sender, message, hint)
 
 
+def _check_own_databases(judge: Judge) -> None:
+    for name in judge.inventory.with_own_database:
+        message = f"{name} has its own DATABASE_URL. Bulkhead does not back up or monitor that database"
+        judge.report(Code.own_database, name, message, "see docs/settings.md#your-own-database")
+
+
 def _check(judge: Judge) -> Fields:
     fields = {"failed_units": hosts.failed_units(judge), "updates": updates.updates(judge)}
     addresses.redundancy(judge)
     hosts.firewalls(judge)
     drift.drift(judge)
-    _defaults.check(judge)
+    _check_own_databases(judge)
     _check_journal_copies(judge)
     return {**fields, "memory": memory.check(judge)}
 

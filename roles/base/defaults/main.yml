@@ -31,8 +31,8 @@ base_kernel_settings:
 # Kernel settings of a tier, added to the above.
 base_kernel_settings_extra: {}
 
-# Daily security updates, except for the packages below. `bulkhead new` turns them on.
-base_unattended_security_updates: false
+# Daily security updates, except for the packages below.
+base_unattended_security_updates: true
 
 # Packages that are never updated automatically, because their services would restart on all hosts at about the same
 # time.
@@ -53,9 +53,6 @@ base_never_unattended:
   - rpcbind
   - valkey
 
-# Stops uploads, their backups, builds and other writers before they fill the disk (docs/disks.md). `bulkhead new` turns
-# it on.
-base_disk_budget: false
-
-# The free space that they leave. The shared inventory adds what PostgreSQL and RabbitMQ need on the host.
+# The free space that uploads, their backups, builds and other writers leave (docs/disks.md).
+# The shared inventory adds what PostgreSQL and RabbitMQ need on the host.
 base_disk_reserve_megabytes: 1536

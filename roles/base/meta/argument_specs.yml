@@ -67,7 +67,7 @@ argument_specs:
         description: Kernel settings of a tier, added to base_kernel_settings.
       base_unattended_security_updates:
         type: bool
-        default: false
+        default: true
         description: Whether security updates are installed automatically.
       base_never_unattended:
         type: list
@@ -76,11 +76,9 @@ argument_specs:
           [erlang-, etcd-, haproxy, keepalived, nfs-, nftables, nginx, patroni, pgbackrest, pgbouncer, postgresql-,
            rabbitmq-, restic-rest-server, rpcbind, valkey]
         description: Prefixes of packages that are never updated automatically.
-      base_disk_budget:
-        type: bool
-        default: false
-        description: Whether uploads, their backups, builds, releases, buffers and copies stop at the reserve.
       base_disk_reserve_megabytes:
         type: int
         default: 1536
-        description: Free space that they leave on a file system with a database, its backups, etcd or a broker.
+        description: >-
+          Free space that uploads, their backups, builds, releases, buffers and copies leave on a file system with a
+          database, its backups, etcd or a broker.

@@ -13,7 +13,6 @@
         template: bulkhead-disk.service.j2
         mode: "0644"
         notify: Restart bulkhead-disk
-  when: base_disk_budget
   register: __base_disk_files
 
 - name: Start bulkhead-disk
@@ -21,22 +20,4 @@
     name: bulkhead-disk.service
     state: started
     enabled: true
-  when: base_disk_budget and not (ansible_check_mode and __base_disk_files is changed)
-
-- name: Stop bulkhead-disk
-  ansible.builtin.systemd_service:
-    name: bulkhead-disk.service
-    state: stopped
-    enabled: false
-  when: not base_disk_budget and __base_has_disk_budget
-
-- name: Remove the disk budget
-  bulkhead_files:
-    files:
-      - path:
-          - /run/bulkhead-disk/config
-          - /run/bulkhead-disk/usage.json
-          - /etc/systemd/system/bulkhead-disk.service
-          - /etc/bulkhead/disk-reserve
-        absent: true
-  when: not base_disk_budget and __base_has_disk_budget
+  when: not (ansible_check_mode and __base_disk_files is changed)

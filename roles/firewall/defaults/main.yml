@@ -1,6 +1,6 @@
 ---
-# Off, because a cluster may have clients that only its operator knows. `bulkhead new` turns it on.
-firewall_enabled: false
+# Turn it off only if another firewall protects the internal ports, or if the kernel has no nftables.
+firewall_enabled: true
 
 # Additional ports: a number, or {port, protocol, sources, group}.
 firewall_open_ports: []

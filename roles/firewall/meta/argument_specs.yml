@@ -8,7 +8,7 @@ argument_specs:
     options:
       firewall_enabled:
         type: bool
-        default: false
+        default: true
         description: Whether the host has the firewall. If false, the role removes it.
       firewall_open_ports:
         type: list

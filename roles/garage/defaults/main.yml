@@ -7,7 +7,7 @@ garage_address: "{{ node_address }}"
 # Files are private unless the application publishes them.
 garage_published: false
 
-# On a full disk, Garage acknowledges files that it has not stored. With base_disk_budget, the shared inventory raises
+# On a full disk, Garage acknowledges files that it has not stored. The shared inventory raises
 # this to the host's reserve.
 garage_reserved_disk_megabytes: 3072
 

@@ -54,6 +54,3 @@ gunicorn_certificate_group: bulkhead-pki
 
 # For an additional application, `-NAME`. It ends the names of its files, units and programs.
 gunicorn_suffix: ""
-
-# Also keeps both within the host's disk budget, which bulkhead-disk.service of role base publishes.
-gunicorn_disk_budget: false

@@ -163,10 +163,6 @@ argument_specs:
         type: int
         default: 8192
         description: Limit of open files and connections per process.
-      gunicorn_disk_budget:
-        type: bool
-        default: false
-        description: Whether buffered requests and responses stop at the reserve of role base.
       gunicorn_stored_max_megabytes:
         type: int
         default: 0

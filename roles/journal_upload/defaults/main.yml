@@ -1,7 +1,4 @@
 ---
-# `bulkhead new` turns it on for several hosts. They must reach each other on port 19532.
-journal_upload_enabled: false
-
 # The host that keeps a copy of this one's journal, as {name, address}, and the one whose copy this host keeps.
 journal_upload_receiver: {}
 journal_upload_sender: ""

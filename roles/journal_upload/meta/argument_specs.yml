@@ -5,10 +5,6 @@ argument_specs:
     description:
       - Runs after role pki. See docs/logs.md.
     options:
-      journal_upload_enabled:
-        type: bool
-        default: false
-        description: Whether hosts upload their journals.
       journal_upload_receiver:
         type: dict
         default: {}

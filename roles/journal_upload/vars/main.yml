@@ -1,5 +1,5 @@
 ---
-__journal_upload_is_on: "{{ journal_upload_enabled and journal_upload_receiver | length > 0 }}"
+__journal_upload_is_on: "{{ journal_upload_receiver | length > 0 }}"
 # Also in bulkhead/config/tiers.py.
 __journal_upload_port: 19532
 __journal_upload_socket: /run/bulkhead-journal.sock

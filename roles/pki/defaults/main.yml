@@ -8,9 +8,6 @@ pki_alternative_names: []
 pki_validity_days: 820
 pki_renew_before_days: "{{ 730 if pki_validity_days | int == 820 else 90 }}"
 
-# Whether `bulkhead deploy` also renews the certificates that are due. `bulkhead new` turns it on.
-pki_renew_on_deploy: false
-
 # Additional CAs to trust, for example while you replace the cluster's CA, or the CA of your own certificates.
 pki_trusted_certificates: []
 # Only set while `bulkhead secrets.replace-ca` runs.

@@ -36,10 +36,6 @@ argument_specs:
         type: int
         default: "{{ 730 if pki_validity_days | int == 820 else 90 }}"
         description: The next run replaces a certificate with fewer days left. Less than the validity.
-      pki_renew_on_deploy:
-        type: bool
-        default: false
-        description: Whether a deploy also renews the certificates that are due.
       pki_trusted_certificates:
         type: list
         elements: str

@@ -32,6 +32,3 @@ volume_backups_port: 8433
 
 # Directory of the host's key and certificates (role pki).
 volume_backups_pki_directory: /etc/bulkhead/pki
-
-# Whether a host that stores the backups tells their senders its free space and its reserve (role base).
-volume_backups_disk_budget: false

@@ -14,10 +14,6 @@ argument_specs:
         default: []
         no_log: true
         description: The volumes that this host backs up, from the filter C(volume_backups).
-      volume_backups_disk_budget:
-        type: bool
-        default: false
-        description: Whether backups to this host stop at the reserve of role base.
       volume_backups_user:
         type: str
         default: ""

@@ -77,12 +77,16 @@ def test_host_has_the_ports_of_all_its_tiers_once() -> None:
     assert len(set(accepted)) == len(accepted)
 
 
-def test_host_without_a_tier_has_ssh_and_metrics() -> None:
-    assert [rule.ports for rule in rules_of("lb1", {"monitors": ["monitor1"]})] == [("2200",), ("9100",)]
+def test_host_without_a_tier_has_ssh_metrics_and_the_journal() -> None:
+    accepted = rules_of("lb1", {"monitors": ["monitor1"]})
+    assert [rule.ports for rule in accepted] == [("2200",), ("9100",), ("19532",)]
 
 
 def test_port_without_clients_is_closed() -> None:
-    assert [rule.ports for rule in rules_of("builder1", {"builders": ["builder1"]})] == [("2200",)]
+    assert [rule.ports for rule in rules_of("builder1", {"builders": ["builder1"]})] == [
+        ("2200",),
+        ("19532",),
+    ]
 
 
 def test_variables_override_ports() -> None:
@@ -190,7 +194,6 @@ def test_check_refuses_invalid_ssh_sources(sources: list[str]) -> None:
 
 def test_check_refuses_a_client_whose_ipv4_address_is_unknown() -> None:
     world = World()
-    world.common["firewall_enabled"] = True
     world.hosts["worker1"]["node_address"] = "2001:db8::1"
     assert [
         line for line in world.lines() if line.startswith("hosts.worker1.node_address") and "firewall" in line
@@ -222,8 +225,8 @@ def test_partial_converge_updates_all_firewalls_first(
 def test_status_probes_only_hosts_that_enable_the_firewall() -> None:
     environment = inventory()
     host = environment.host("db1")
-    assert "firewall" not in parts_of(environment, host)[0]
-    assert "firewall" in parts_of(environment, replace(host, variables={"firewall_enabled": True}))[0]
+    assert "firewall" in parts_of(environment, host)[0]
+    assert "firewall" not in parts_of(environment, replace(host, variables={"firewall_enabled": False}))[0]
 
 
 def test_status_reports_hosts_whose_firewall_is_off() -> None:

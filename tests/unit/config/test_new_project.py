@@ -321,7 +321,7 @@ def test_project_for_three_hosts_passes_check(monkeypatch: pytest.MonkeyPatch) -
         "backups",
     }
     assert loaded.public_addresses == ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
-    expected = {"firewall_enabled": True, "acme_enabled": True, "uploads_s3_secret": "hunter2", "volumes": []}
+    expected = {"acme_enabled": True, "uploads_s3_secret": "hunter2", "volumes": []}
     assert loaded.variables.items() >= expected.items()
     assert loaded.application["source"] == "../source"
     assert not [file for file in Path("shop").rglob("*") if file.is_file() and "hunter2" in file.read_text()]

@@ -126,8 +126,7 @@ def test_disabled_backups_are_a_finding() -> None:
 def test_backups_on_database_hosts_are_a_notice() -> None:
     shared = {**HOSTS, "builders": ["db3"]}
     report = see(facts(), inventory(shared))
-    notice, implicit_hosts = sorted(notices(report), key=lambda notice: notice.code)
-    assert implicit_hosts.code == "default_not_adopted"
+    (notice,) = notices(report)
     assert (notice.code, notice.subject) == ("backup_on_database_hosts", "db1,db2")
     assert "backup_s3" in notice.hint
     assert report.findings == ()

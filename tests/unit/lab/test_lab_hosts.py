@@ -55,7 +55,6 @@ def test_three_hosts_run_the_example_without_vips(state: Path) -> None:
     }
     sources = lab_sources(state)
     assert inventory_files.variable(sources, "application")["name"] == "hello"
-    assert inventory_files.variable(sources, "firewall_enabled") is True
     assert not inventory_files.variable(sources, "virtual_addresses")
 
 

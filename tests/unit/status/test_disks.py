@@ -169,7 +169,7 @@ def test_warning_precedes_the_reserve(reserve: int, is_reported: bool) -> None:
 
 def test_reserve_applies_only_beside_protected_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(budget, "RESERVE", tmp_path / "reserve")
-    monkeypatch.setattr(budget, "_PROTECTED", [str(tmp_path)])
+    monkeypatch.setattr(budget, "PROTECTED", [str(tmp_path)])
     assert budget.reserve_bytes(tmp_path) == 0
     budget.RESERVE.write_text("4096\n")
     assert (budget.reserve_bytes(tmp_path), budget.deploy_reserve_bytes(tmp_path)) == (4 * 2**30, 3 * 2**30)

@@ -5,10 +5,9 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from cluster_fakes import facts, inventory, listing
+from cluster_fakes import facts, inventory
 from finding_checks import notices
 
-from bulkhead.config.inventory import from_data
 from bulkhead.node import updates
 from bulkhead.node.probes import node
 from bulkhead.status.facts import parse_node
@@ -83,16 +82,3 @@ def test_probe_reports_reboots_whatever_apt_does(
     monkeypatch.setattr(updates, "lists_age_seconds", lambda: 5)
     report = parse_node("db1", {"parts": {"updates": node.updates({})}, "errors": {}})
     assert report.updates == Updates(["kernel"], 5, **expected)
-
-
-def test_older_project_is_told_of_the_defaults_that_it_has_not_decided() -> None:
-    def messages(*undecided: str) -> list[str]:
-        data = listing()
-        for name in undecided:
-            del data["_meta"]["hostvars"]["db1"][name]
-        report = view(from_data(data, sources="inventories/example"), facts())
-        return [notice.what for notice in report.notices if notice.code == "default_not_adopted"]
-
-    (message,) = messages("base_disk_budget", "journal_upload_enabled", "rabbitmq_version")
-    assert message.endswith(": base_disk_budget, journal_upload_enabled")  # it has no brokers
-    assert messages() == []

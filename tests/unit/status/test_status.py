@@ -835,8 +835,14 @@ def test_unresponsive_haproxy_is_not_alive() -> None:
 
 def test_each_group_is_probed_for_its_services() -> None:
     environment = inventory()
-    everywhere = ["units", "disks", "certificates", "version", "fence"]
-    assert parts_of(environment, environment.host("builder1")) == (everywhere, [])
+    everywhere = ["units", "disks", "certificates", "version", "fence", "uploads_journal", "firewall"]
+    common = {"bulkhead-disk.service", "bulkhead-journal-tls.service"}
+    parts, services = parts_of(environment, environment.host("builder1"))
+    assert (parts, set(services)) == (everywhere, common)
     parts, services = parts_of(environment, environment.host("lb1"))
     assert "haproxy" in parts
-    assert services == ["haproxy.service", "keepalived.service", "bulkhead-address-guard.service"]
+    assert set(services) - common == {
+        "haproxy.service",
+        "keepalived.service",
+        "bulkhead-address-guard.service",
+    }

@@ -22,8 +22,6 @@ def renew(
     inventory: Inventory, connections: Connections, skipped: Collection[str], say: Callable[[str], None]
 ) -> None:
     """Only reports a failure: the release is live, and the certificates are valid for months."""
-    if not inventory.variables.get("pki_renew_on_deploy"):
-        return
     hosts = [host for name, host in inventory.everyone.items() if name not in skipped]
     nodes = probe_hosts(inventory, connections, hosts, only=("certificates",))
     due = {

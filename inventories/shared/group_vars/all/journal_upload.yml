@@ -4,6 +4,6 @@ journal_upload_receiver: >-
      if inventory_hostname in __journal_receivers else {} }}
 journal_upload_sender: >-
   {{ __journal_receivers | dict2items | selectattr('value', 'eq', inventory_hostname) | map(attribute='key') | join }}
-__journal_receivers: "{{ groups['all'] | journal_receivers if journal_upload_enabled | default(false) else {} }}"
+__journal_receivers: "{{ groups['all'] | journal_receivers }}"
 journal_upload_pki_directory: "{{ pki_directory }}"
 journal_upload_pki_group: "{{ pki_group }}"

@@ -12,8 +12,8 @@ __metrics_collectors:
       {{ (__metrics_tier_units | paired_units if __metrics_is_paired else __metrics_tier_units)
          | reject('in', [] if cluster_vips else __metrics_vip_units) | list
          + query('per_application', '__metrics_own_units')[1:] | flatten
-         + (['bulkhead-firewall.service'] if firewall_enabled | default(false) | bool else [])
-         + (['bulkhead-disk.service'] if base_disk_budget | default(false) else [])
+         + (['bulkhead-firewall.service'] if firewall_enabled | default(true) | bool else [])
+         + ['bulkhead-disk.service']
          + __metrics_catch_up
          + (['bulkhead-dns-failover.service'] if inventory_hostname in dns_failover_hosts | default({}) else [])
          + (['pgbouncer.service'] if __metrics_is_database and all_applications | selectattr('pooling') | list else [])
@@ -32,7 +32,7 @@ __metrics_collectors:
   volumes: "{{ __metrics_volumes if __metrics_runs_code and __metrics_volumes.volumes else none }}"
   filer_pair: "{{ {'volume': nfs_server_volumes[0].id} if __metrics_is_paired else none }}"
   database_space: "{{ {} if __metrics_is_database else none }}"
-  disk_budget: "{{ {} if base_disk_budget | default(false) else none }}"
+  disk_budget: {}
   operations: "{{ __metrics_operations if __metrics_is_database else none }}"
   backups: "{{ {'enabled': __metrics_has_backups} if __metrics_is_database else none }}"
   backup_space: >-

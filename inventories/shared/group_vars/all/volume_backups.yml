@@ -28,4 +28,3 @@ volume_backups_kept_days: "{{ hostvars[volume_backup_database].pgbackrest_kept_d
 volume_backups_packages: "{{ application.packages | default([], true) | select('in', ['git', 'mercurial']) | list }}"
 volume_backups_ca_file: >-
   {{ pgbackrest_s3.ca_file | default('', true) if pgbackrest_s3 else '/etc/bulkhead/pki/ca.crt' }}
-volume_backups_disk_budget: "{{ base_disk_budget | default(false) }}"

@@ -22,4 +22,3 @@ application_pools: "{{ query('per_application', '__application_pools') }}"
 __application_pools:
   suffix: "{{ application_suffix }}"
   pools: "{{ gunicorn_pools | map(attribute='name') | join(' ') }}"
-gunicorn_disk_budget: "{{ base_disk_budget | default(false) }}"

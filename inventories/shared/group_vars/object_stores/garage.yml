@@ -6,5 +6,4 @@ garage_published: "{{ ((application | described).media or {}).url | default('', 
 garage_previous_directory: "{{ '/srv/volumes/' ~ uploads_volume ~ '/media' if uploads_volume else '' }}"
 garage_pki_directory: "{{ pki_directory }}"
 garage_pki_group: "{{ pki_group }}"
-garage_reserved_disk_megabytes: >-
-  {{ [3072, base_disk_reserve_megabytes | int if base_disk_budget | default(false) else 0] | max }}
+garage_reserved_disk_megabytes: "{{ [3072, base_disk_reserve_megabytes | int] | max }}"
