@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bulkhead.config import filers
-from bulkhead.config.backup_hosts import repository_hosts
+from bulkhead.config.backup_hosts import candidates, repository_hosts
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.tiers import TIERS, tiers_of
 
@@ -44,7 +44,9 @@ def places(inventory: Inventory, host: Host) -> dict[str, str]:
             contents |= paths
     if _is_client(inventory, host):
         contents[f"/srv/{inventory.application.get('name', '')}"] = "releases"
-    if host.name in repository_hosts(inventory):
+    if host.name in candidates(inventory):
+        contents["/var/lib/pgbackrest/backup"] = BACKUPS  # only where it exists
+    elif host.name in repository_hosts(inventory):
         contents["/var/lib/pgbackrest"] = BACKUPS
     for volume in _volumes(inventory):
         if host.name in (volume.get("filer"), volume.get("peer")):

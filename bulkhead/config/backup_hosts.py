@@ -8,20 +8,35 @@ from bulkhead.config.inventory import Inventory
 COPIES_ON_DATABASE_HOSTS = 2
 
 
-def choose(hosts_of: Callable[[str], Sequence[str]]) -> list[str]:
-    """The group `backups`, else the first builder without a database, else the first database hosts.
+def choose(hosts_of: Callable[[str], Sequence[str]], in_use: Sequence[str] = ()) -> list[str]:
+    """The group `backups`, else the builders and database hosts among `in_use`, which have the backups now.
 
-    An inventory without builders is only a part of an environment, and has no backups by default.
+    A new cluster gets the first builder without a database, else the first database hosts. An inventory
+    without builders is only a part of an environment, and has no backups by default.
     """
+    if named := hosts_of("backups"):
+        return list(named)
     builders, databases = hosts_of("builders"), hosts_of("databases")
-    separate = [name for name in builders if name not in databases]
-    return list(
-        hosts_of("backups") or separate[:1] or (databases[:COPIES_ON_DATABASE_HOSTS] if builders else ())
-    )
+    kept = [name for name in in_use if name in builders or name in databases]
+    if not kept and not builders:
+        return []
+    chosen = kept or [name for name in builders if name not in databases][:1]
+    if set(chosen) <= set(databases):
+        spare = [name for name in databases if name not in chosen]
+        chosen += spare[: max(0, COPIES_ON_DATABASE_HOSTS - len(chosen))]
+    return chosen
 
 
-def repository_hosts(inventory: Inventory) -> list[str]:
+def repository_hosts(inventory: Inventory, in_use: Sequence[str] = ()) -> list[str]:
     """The names of the hosts with a repository. Empty if the backups go to a bucket."""
     if inventory.variables.get("backup_s3"):
         return []
-    return choose(lambda group: [host.name for host in inventory.hosts(group)])
+    return choose(lambda group: [host.name for host in inventory.hosts(group)], in_use)
+
+
+def candidates(inventory: Inventory) -> list[str]:
+    """The hosts that may have a repository because they had it before. Empty if the inventory decides."""
+    if inventory.variables.get("backup_s3") or inventory.hosts("backups"):
+        return []
+    hosts = (*inventory.hosts("databases"), *inventory.hosts("builders"))
+    return list(dict.fromkeys(host.name for host in hosts))

@@ -41,9 +41,9 @@ def tier_values(context: Any, groups: Mapping[str, Sequence[str]], field: str, h
 
 
 @pass_context
-def backup_hosts(context: Any, groups: Mapping[str, Sequence[str]]) -> list[str]:
+def backup_hosts(context: Any, groups: Mapping[str, Sequence[str]], in_use: Sequence[str] = ()) -> list[str]:
     """The hosts that store the backups if there is no bucket."""
-    return choose(lambda group: tier_hosts(context, groups, group=group))
+    return choose(lambda group: tier_hosts(context, groups, group=group), in_use)
 
 
 class FilterModule:

@@ -10,7 +10,7 @@ from bulkhead.errors import RefusedError
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.service import LiveTier, Service
 from bulkhead.operations.skeleton.survey import Survey
-from bulkhead.status.tiers.databases.backups import KEY
+from bulkhead.status.tiers.databases.backups import KEY, repositories_in_use
 
 NOTICE = "A backup that runs while its backup host restarts fails, and is retried."
 
@@ -27,7 +27,9 @@ class Backups(Membership):
 
     def _repositories(self) -> list[str]:
         variables = self.survey.inventory.variables
-        return choose(self.survey.names) if variables.get(KEY) and not variables.get("backup_s3") else []
+        if not variables.get(KEY) or variables.get("backup_s3"):
+            return []
+        return choose(self.survey.names, repositories_in_use(self.survey.nodes_of("databases")))
 
     def check_data(self, leaving: Collection[str]) -> None:
         repositories = self._repositories()
@@ -55,7 +57,7 @@ class Backups(Membership):
 
 
 class Builders(Backups):
-    """Without the group `backups`, the first builder has the repository."""
+    """Without the group `backups`, a builder may have the repository."""
 
     group = "builders"
     minimum = 1

@@ -7,16 +7,24 @@
   failed_when: false # a new host has no such file
   register: __pgbackrest_before
 
-- name: Warn if the backups move
-  bulkhead_warning:
-    lines:
-      - >-
-        the backups move from {{ __pgbackrest_before.stdout_lines | join(', ') }} to
-        {{ __pgbackrest_names | join(', ') }}. The earlier ones stay on {{ __pgbackrest_left | join(', ') }}, where
-        restores no longer look. To choose the hosts, list them in the group `backups` (docs/backups.md).
+# `bulkhead` keeps the repositories where they are. Plain ansible-playbook cannot, and neither can a host that is no
+# longer a builder or a database host.
+- name: Refuse to move the backups unless the inventory names their place
+  ansible.builtin.assert:
+    that:
+      - __pgbackrest_left | select('in', __pgbackrest_eligible) | length == 0
+      - __pgbackrest_before.stdout_lines | select('in', __pgbackrest_names) | length > 0
+    quiet: true
+    fail_msg: >-
+      The backups would move from {{ __pgbackrest_before.stdout_lines | join(', ') }} to
+      {{ __pgbackrest_names | join(', ') }}. List the hosts that should store them in the group `backups`
+      (docs/backups.md), then converge again.
   vars:
-    __pgbackrest_left: "{{ __pgbackrest_before.stdout_lines | reject('in', __pgbackrest_names) }}"
-  when: __pgbackrest_left | length > 0
+    __pgbackrest_left: >-
+      {{ __pgbackrest_before.stdout_lines | select('in', groups.all) | reject('in', __pgbackrest_names) }}
+    __pgbackrest_eligible: "{{ groups | tier_hosts(group='databases') + groups | tier_hosts(group='builders') }}"
+  when: not pgbackrest_s3 and __pgbackrest_left | length > 0 and groups | tier_hosts(group='backups') | length == 0
+  any_errors_fatal: true
 
 - name: Write the settings and the programs
   bulkhead_files:

@@ -79,7 +79,7 @@ class DatabaseMembership(Membership):
             )
 
     def check_staying(self, leaving: Collection[str], tiers: Collection[str]) -> None:
-        """Without the group `backups`, the repositories depend on which hosts have a database."""
+        """Without the group `backups`, only builders and database hosts keep their repositories."""
         survey = self.survey
         current = {
             repository.name
@@ -89,7 +89,8 @@ class DatabaseMembership(Membership):
             if repository.backups and repository.name in survey.machines
         }
         future = choose(
-            lambda group: [n for n in survey.names(group) if group not in tiers or n not in leaving]
+            lambda group: [n for n in survey.names(group) if group not in tiers or n not in leaving],
+            sorted(current),
         )
         if current and current.isdisjoint(future):
             raise RefusedError(

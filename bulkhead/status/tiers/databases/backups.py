@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -97,8 +98,15 @@ def has_place(inventory: Inventory) -> bool:
     return bool(inventory.variables.get("backup_s3") or repository_hosts(inventory))
 
 
+def repositories_in_use(nodes: Iterable[HostFacts]) -> list[str]:
+    """The names in the latest report of a database host's backup timer."""
+    reports = [node.backups for node in nodes if node.backups and node.backups.repositories]
+    latest = max(reports, key=lambda report: (report.leads, report.at or 0), default=None)
+    return [repository.name for repository in latest.repositories] if latest else []
+
+
 def _check_location(judge: Judge) -> None:
-    hosts = repository_hosts(judge.inventory)
+    hosts = repository_hosts(judge.inventory, repositories_in_use(judge.nodes("databases")))
     if hosts and {host.name for host in judge.inventory.hosts("databases")}.issuperset(hosts):
         which = "that host" if len(hosts) == 1 else "those hosts"
         message = f"the backups share {listed(hosts)} with the database, so losing {which} loses both"
