@@ -90,7 +90,7 @@
     icu_locale: "{{ __postgres_collation if __postgres_sets_locale else omit }}"
   vars:
     __postgres_collation: >-
-      {{ (postgres_databases | selectattr('name', '==', item.key) | first).collation | default('C') }}
+      {{ (postgres_databases | selectattr('name', '==', item.key) | first).collation | default('und') }}
     __postgres_sets_locale: >-
       {{ __postgres_collation != 'C' and {'datname': item.key} not in __postgres_existing.query_result }}
   become: true

@@ -124,13 +124,11 @@ class Run:
         self.target.primary = Host("db1", "", "", {})
         self.target.workers = [Host("worker1", "", "", {})]
 
-    def fails(self, **options: bool) -> Error:
+    def fails(self, old: Database = EMPTY, **options: bool) -> Error:
         plan = CopyPlan("db2", moment_of(0), Backup("", "", 0, 0, 0), Order("", "", "", ""), {})
         operation = Operation(inventory("staging"), "db.copy")
         with pytest.raises(Error) as caught:
-            fill.Fill(operation, self.source, self.target, plan, lambda _event, **_: None, **options).run(
-                EMPTY
-            )
+            fill.Fill(operation, self.source, self.target, plan, lambda _event, **_: None, **options).run(old)
         return caught.value
 
 
@@ -153,6 +151,19 @@ def test_failure_before_the_swap_cleans_both_sides(
     run.source.remove.assert_called_once()
     run.target.clean.assert_called_once()
     assert ("bulkhead undrain worker1" in error.hint) == (step == "drain")
+
+
+@pytest.mark.parametrize(
+    ("is_restore", "migrations", "expected"), [(False, [], "C"), (True, ["shop.0001"], "C"), (True, [], "sv")]
+)
+def test_collation_of_the_replaced_database_is_kept(
+    run: Run, is_restore: bool, migrations: list[str], expected: str
+) -> None:
+    run.source.wait_for_copy.return_value = replace(EMPTY, collation="sv")
+    run.target.swapped_at = None
+    run.target.adopt.side_effect = HostError("db1", "down")
+    run.fails(replace(EMPTY, collation="C", migrations=migrations), undoable=is_restore)
+    run.target.prepare.assert_called_once_with({}, expected)
 
 
 def test_copy_that_cannot_be_deleted_is_reported_after_the_swap(run: Run) -> None:

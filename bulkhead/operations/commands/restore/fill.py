@@ -212,6 +212,7 @@ class Fill(Replacement):
         self._operation = operation
         self._source = source
         self._plan = plan
+        self._is_restore = undoable  # of the target's own backups
         self._has_copy = False
 
     def _load(self, old: Database) -> Database:
@@ -232,7 +233,11 @@ class Fill(Replacement):
         extensions = privileged_extensions(new, old)
         for name in source.export(plan, list(extensions)):
             steps.note(f"left out: {name}")
-        target.prepare(extensions, new.collation)
+        # A restore into a database that a converge has only just created replaces nothing.
+        collation = new.collation if self._is_restore and not old.migrations else old.collation
+        if collation != new.collation:
+            steps.note(f"the collation stays {collation}; the backup has {new.collation}")
+        target.prepare(extensions, collation)
         sent = relay(source.dump(plan), target.load(), self._progress())
         steps.note(f"loaded a compressed dump of {byte_count(sent)}")
         target.adopt()

@@ -48,7 +48,7 @@ __postgres_database:
   # PgBouncer has its own limit, and servers that have not switched to it yet need more. Beside other applications,
   # direct connections need a limit too.
   limit: "{{ -1 if application.pooling | default('', true) and not additional_applications else __postgres_peak }}"
-  collation: "{{ application.collation | default('C', true) }}"
+  collation: "{{ application.collation | default('und', true) }}"
   extensions: "{{ application.extensions | default([]) }}"
   # Clients come through HAProxy, which passes connections on in TCP mode: PostgreSQL sees the load balancer's
   # address, not the client's. The clients' addresses allow direct connections during work on the load balancers.
