@@ -59,6 +59,15 @@
       tags: pgbackrest
     - role: restore
       tags: restore
+  tasks:
+    # Not import_role, whose condition would also apply to the role's handlers.
+    - name: Upgrade etcd, which had to wait for Patroni
+      ansible.builtin.include_role:
+        name: etcd
+        tasks_from: upgrade
+        apply: {tags: etcd}
+      when: __etcd_waits and not postgres_recovering
+      tags: etcd
   post_tasks:
     - name: Finish the play
       bulkhead_checkpoint: {end_of_play: true}

@@ -8,13 +8,14 @@
     independent_hosts: true
     __packages_by_tier:
       databases:
-        names: [etcd-server, etcd-client, postgresql-17, patroni, python3-etcd, python3-psycopg2]
+        names:
+          [etcd-server, etcd-client, postgresql-17, patroni, python3-etcd, python3-pip, python3-psycopg2, python3-venv]
         units: [etcd.service, patroni.service]
       backups:
         names: [pgbackrest]
         units: [pgbackrest.service]
       brokers:
-        names: [rabbitmq-server, python3-amqp]
+        names: [rabbitmq-server, python3-amqp, zstd]
         units: [rabbitmq-server.service, epmd.service, epmd.socket]
       builders:
         names: [g++, gcc, git, libpq-dev, make, nftables, python3-dev, python3-venv, zstd]
@@ -59,7 +60,7 @@
       bulkhead_packages:
         name: >-
           {{ (__packages_tiers | map(attribute='names') | flatten
-              + (['nftables'] if firewall_enabled | default(false) | bool else [])) | unique }}
+              + (['nftables'] if firewall_enabled | default(true) | bool else [])) | unique }}
         policy_rc_d: 101
   post_tasks:
     - name: Finish the play

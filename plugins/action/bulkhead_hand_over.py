@@ -4,6 +4,7 @@
     suffix     for caches: that of an additional application
     standbys   for databases: the members that can take over, as Patroni lists them. Without any, PostgreSQL
                restarts in place
+    restart_patroni  for the only database host: Patroni restarts too
 
 The load balancers hold requests meanwhile. That needs several commands on several hosts within a second, so
 this uses the connections of Bulkhead's operations. If those cannot reach the host, it warns, changes nothing,
@@ -26,12 +27,13 @@ from bulkhead.errors import Error
 from bulkhead.operations.skeleton.service import Report
 from bulkhead.operations.tiers.caches import CacheService, RealCaches
 from bulkhead.operations.tiers.databases import switchover
-from bulkhead.operations.tiers.databases.members import RealMembers
+from bulkhead.operations.tiers.databases.members import OnlyMember, RealMembers
 
 ARGUMENTS = {
     "tier": {"type": "str", "required": True, "choices": ["databases", "caches"]},
     "suffix": {"type": "str", "default": ""},
     "standbys": {"type": "list", "elements": "dict", "default": []},
+    "restart_patroni": {"type": "bool", "default": False},
 }
 
 
@@ -54,7 +56,8 @@ class ActionModule(ActionBase):
             try:
                 if tier == "databases":
                     successor = str(min(arguments["standbys"], key=_lag, default={"name": host})["name"])
-                    switchover.hand_over(switchover.Switchover(host, successor, 0), RealMembers(*access))
+                    members = (OnlyMember if arguments["restart_patroni"] else RealMembers)(*access)
+                    switchover.hand_over(switchover.Switchover(host, successor, 0), members)
                 else:
                     suffix = str(arguments["suffix"])
                     service = CacheService(inventory.groups[tier], RealCaches(*access, suffix=suffix), suffix)

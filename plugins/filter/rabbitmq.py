@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from bulkhead.config.rabbitmq_versions import choice, data_series, needs_upgrade
+
 # Permission bits for group and others, which the cookie must not have.
 OTHERS = 0o077
 OWNERS = ("rabbitmq", "root")
@@ -40,34 +42,24 @@ def rabbitmq_refusals(cookie: Mapping[str, Any], was_part_of: str, cluster: str,
 
 
 def rabbitmq_version_refusals(installed: str, version: str, sha256: str, host: str) -> list[str]:
-    """The reasons why this host cannot run `version`, which is empty for Debian's package.
-
-    `installed` has "package VERSION" and the data's feature flags. Every series adds a flag of its name.
-    """
-    if version:
-        if not re.fullmatch(r"\d+\.\d+\.\d+", version) or _numbers(version) < FIRST_FIXED:
-            return [
-                f'rabbitmq_version must be "4.2", or a release from 4.0.8 on such as 4.2.5, not {version!r}.'
-            ]
-        if not re.fullmatch("[0-9a-fA-F]{64}", sha256):
-            return [
-                f"rabbitmq_archive_sha256 must be 64 hexadecimal digits, not {sha256!r}. "
-                f"Run sha256sum on rabbitmq-server-generic-unix-{version}.tar.xz."
-            ]
-    flags = re.findall(r"rabbitmq_(\d+\.\d+)\.0", installed)
-    if not flags:
-        return []
-    package = re.search(r"^package (?:\d+:)?(\d+\.\d+)", installed, re.MULTILINE)
-    target = _numbers(version or (package[1] if package else "4.0"))[:2]
-    major, minor = data = max(map(_numbers, flags))
-    if target < data:
-        chosen = f"rabbitmq_version {version}" if version else "Debian's package"
+    """The reasons why this host cannot run `version`. `installed` has the feature flags of its data."""
+    if not re.fullmatch(r"\d+\.\d+\.\d+", version) or _numbers(version) < FIRST_FIXED:
+        return [f'rabbitmq_version must be "4.2", or a release from 4.0.8 on such as 4.2.5, not {version!r}.']
+    if not re.fullmatch("[0-9a-fA-F]{64}", sha256):
         return [
-            f"{host} has data of RabbitMQ {major}.{minor}, which {chosen} cannot read. RabbitMQ has no "
+            f"rabbitmq_archive_sha256 must be 64 hexadecimal digits, not {sha256!r}. "
+            f"Run sha256sum on rabbitmq-server-generic-unix-{version}.tar.xz."
+        ]
+    if not (data := data_series(installed)):
+        return []
+    target, (major, minor) = _numbers(version)[:2], data
+    if target < data:
+        return [
+            f"{host} has data of RabbitMQ {major}.{minor}, which {version} cannot read. RabbitMQ has no "
             f"downgrade. Set rabbitmq_version to a release of {major}.{minor} or later."
         ]
     reachable = max(DIRECT_UPGRADES_UP_TO, (major, minor + 1))
-    if version and target[0] == major and target > reachable:
+    if target[0] == major and target > reachable:
         return [
             f"{host} has data of RabbitMQ {major}.{minor}, which cannot be upgraded directly to {version}. "
             f"Set rabbitmq_version to the latest release of {reachable[0]}.{reachable[1]} and converge first."
@@ -95,6 +87,8 @@ def rabbitmq_consumer_timeout(queues: Iterable[Mapping[str, Any]]) -> int:
 class FilterModule:
     def filters(self) -> dict[str, Any]:
         return {
+            "rabbitmq_choice": choice,
+            "rabbitmq_needs_upgrade": needs_upgrade,
             "rabbitmq_refusals": rabbitmq_refusals,
             "rabbitmq_version_refusals": rabbitmq_version_refusals,
             "rabbitmq_consumer_timeout": rabbitmq_consumer_timeout,

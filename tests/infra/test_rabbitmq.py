@@ -73,7 +73,8 @@ def test_only_rabbitmq_can_read_the_cookie_and_the_data(host: testinfra.host.Hos
 
 
 def test_a_bad_setting_is_refused_before_a_broker_reads_it(host: testinfra.host.Host) -> None:
-    check = "/usr/local/lib/bulkhead/rabbitmq-check-configuration"
+    version = host.check_output("rabbitmqctl version")
+    check = f"/usr/local/lib/bulkhead/rabbitmq-check-configuration /opt/rabbitmq/{version}"
     assert host.run(f"{check} /etc/rabbitmq/rabbitmq.conf").rc == 0
     for line in ("no.such.setting = 1", "heartbeat = often"):
         result = host.run(

@@ -35,5 +35,9 @@ def why_apart(new: Version, members: Iterable[Version]) -> str:
     return f"{reason}: etcd is upgraded by one minor version at a time"
 
 
+def can_serve_patroni(etcd: Version, patroni: Version) -> bool:
+    return etcd < LOGIN_SINCE or patroni >= PATRONI_LOGS_IN_SINCE
+
+
 def shown(version: Version) -> str:
     return ".".join(map(str, version))

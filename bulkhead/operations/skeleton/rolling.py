@@ -37,7 +37,6 @@ class Action:
     run: Callable[[str, Report], None]
     drains: bool = True  # False if `run` itself keeps the host's clients safe
     prepare: Callable[[str], None] = lambda _host: None  # while the host is in service
-    verify: Callable[[str], None] = lambda _host: None  # once it is back in service
     repair: Callable[[str], None] = lambda _host: None  # completes a `run` that was interrupted
 
 
@@ -200,7 +199,6 @@ class _Run:
         report("is in service")
         if host not in self._done:
             raise KeyboardInterrupt
-        action.verify(host)
 
     def _finished(self, host: str) -> None:
         self._done.append(host)

@@ -82,9 +82,6 @@ class Service:
     def after_upgrade(self, host: str) -> None:
         """Raises an Error if the services must not restart with the new packages."""
 
-    def after_restart(self, host: str) -> None:
-        """Raises an Error if no further host may get the packages that this one runs now."""
-
     def abandon(self, host: str, say: Callable[[str], None]) -> str:
         """Called when the operation stops before the host is back. Returns a hint for recovering it."""
         return ""

@@ -10,15 +10,9 @@ etcd_previous_root_passwords: []
 # This host's address, as in the list of members.
 etcd_address: "{{ node_address }}"
 
-# "3.5": the release of that series that Bulkhead pins. Empty uses Debian's. docs/databases.md lists the bugs that later
-# versions fix. A change causes a rolling restart.
-etcd_version: ""
-
-# Path of your own `etcd` binary on the controller, relative to the project. It overrides etcd_version.
+# Path of your own `etcd` binary on the controller, relative to the project. Empty: the release that Bulkhead pins. A
+# change causes a rolling restart.
 etcd_program: ""
-
-# Whether these hosts get a Patroni before 4.1.1, which does not work with etcd 3.5.28 and later.
-etcd_old_patroni: false
 
 # Clusters with the same token could mix up their members.
 etcd_cluster_token: bulkhead

@@ -28,19 +28,10 @@ argument_specs:
         type: str
         default: "{{ node_address }}"
         description: This host's address, as in the list of members.
-      etcd_version:
-        type: str
-        default: ""
-        choices: ["", "3.5"]
-        description: The series whose pinned release replaces Debian's etcd. Empty uses Debian's.
       etcd_program:
         type: str
         default: ""
-        description: Path of an C(etcd) binary on the controller, relative to the project. It overrides etcd_version.
-      etcd_old_patroni:
-        type: bool
-        default: false
-        description: Whether these hosts get a Patroni before 4.1.1. The role then refuses etcd 3.5.28 and later.
+        description: Path of an C(etcd) binary on the controller, relative to the project. Empty for the pinned release.
       etcd_cluster_token:
         type: str
         default: bulkhead

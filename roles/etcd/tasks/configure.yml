@@ -29,15 +29,26 @@
          `bulkhead db.promote HOST`, or from the backups: `bulkhead recover`. Or, to start with an empty cluster,
          stop etcd on every member and remove ' ~ __etcd_data_directory ~ ' and ' ~ __etcd_formed_file ~ '.' }}
 
+- name: Refuse an upgrade that needs other hosts
+  ansible.builtin.assert:
+    that: __etcd_blockers is subset(ansible_play_hosts)
+    quiet: true
+    fail_msg: >-
+      Before etcd is upgraded on {{ inventory_hostname }}, Patroni must be upgraded on
+      {{ __etcd_blockers | join(', ') }}. Run `bulkhead converge`, without --limit.
+  when: __etcd_waits
+  any_errors_fatal: true
+
 - name: Write the unit and the settings
   bulkhead_files:
     files:
       - path: /etc/systemd/system/etcd.service.d
         directory: true
         mode: "0755"
-      - path: /etc/systemd/system/etcd.service.d/bulkhead.conf
+      - path: "{{ __etcd_unit_file }}"
         template: etcd.service.j2
         mode: "0644"
+        keep: "{{ __etcd_waits }}" # for upgrade.yml
         notify: Restart etcd
       - path: /etc/default/etcd
         template: etcd.env.j2

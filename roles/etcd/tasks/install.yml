@@ -1,5 +1,5 @@
 ---
-# policy_rc_d keeps the package from starting its own single-member cluster.
+# The packages provide the unit, the user and etcdctl. policy_rc_d keeps them from starting a single-member cluster.
 - name: Install etcd
   bulkhead_packages:
     name: [etcd-server, etcd-client]
@@ -15,9 +15,8 @@
     system: true
   notify: Restart etcd
 
-- name: Install the custom etcd binary
-  ansible.builtin.include_tasks: program.yml
-  when: __etcd_is_custom
+- name: Install the etcd binary
+  ansible.builtin.import_tasks: program.yml
 
 - name: Check for data on the member's disk
   ansible.builtin.find:

@@ -1,13 +1,7 @@
 ---
 # This host has no data, but the cluster exists. A member that lost its data has forgotten its votes, so it must not
 # return under its old identity. It is removed and added as a new member.
-- name: Check the version of the new member
-  etcd_version:
-    program: "{{ __etcd_program }}"
-    endpoints: "{{ __etcd_other_endpoints }}"
-    ca_path: "{{ etcd_pki_directory }}/ca.crt"
-  when: not __etcd_is_custom # otherwise program.yml has checked it
-
+#
 # Without no_log, because the module hides the password and its errors must be readable.
 - name: Add the new member to the cluster
   etcd_member:

@@ -1,6 +1,5 @@
 ---
-# Installed alongside Debian's package, which still provides the unit, the user and etcdctl. The file name contains a
-# digest or version, so the running binary is never overwritten, and a new one changes the unit.
+# The file name has a digest or version, so the running binary is never overwritten, and a new one changes the unit.
 - name: Locate the binary on the controller
   ansible.builtin.set_fact:
     __etcd_given: "{{ etcd_program | project_program('etcd_program') }}"
@@ -15,6 +14,7 @@
     mode: "0755"
   diff: false
   when: etcd_program | length > 0
+  tags: covered # by the next task
 
 - name: Look for the binary
   ansible.builtin.stat:
@@ -33,8 +33,9 @@
 - name: Check the binary's version
   etcd_version:
     program: "{{ __etcd_program }}"
-    endpoints: "{{ __etcd_other_endpoints }}"
     ca_path: "{{ etcd_pki_directory }}/ca.crt"
-    old_patroni: "{{ etcd_old_patroni }}"
+    members: "{{ etcd_members }}"
   when: __etcd_binary.stat.exists or not ansible_check_mode
+  register: __etcd_compatibility
   any_errors_fatal: true
+  tags: covered # it matters only for a new binary, which changes the unit

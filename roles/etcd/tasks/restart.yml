@@ -1,5 +1,5 @@
 ---
-# Included for one host at a time (handlers/main.yml).
+# Included for one host at a time (handlers/main.yml, upgrade.yml).
 - name: Check the health of the other members
   ansible.builtin.uri:
     url: https://{{ item.address }}:2379/health

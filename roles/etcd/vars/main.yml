@@ -7,12 +7,14 @@ __etcd_client_url: https://{{ etcd_address }}:2379
 __etcd_quorum: "{{ (etcd_members | length) // 2 + 1 }}"
 __etcd_others: "{{ etcd_members | rejectattr('name', 'equalto', inventory_hostname) }}"
 __etcd_other_endpoints: "{{ __etcd_others | map(attribute='address') | product([':2379']) | map('join') }}"
-__etcd_program: >-
-  {{ '/opt/etcd-' ~ (__etcd_given.digest if etcd_program else __etcd_package) if __etcd_is_custom
-     else '/usr/bin/etcd' }}
-__etcd_is_custom: "{{ etcd_program | length > 0 or etcd_version | string | length > 0 }}"
+__etcd_program: /opt/etcd-{{ __etcd_given.digest if etcd_program else __etcd_package }}
+__etcd_unit_file: /etc/systemd/system/etcd.service.d/bulkhead.conf
 
-# For etcd_version: a package of Debian 14, whose program also runs on Debian 13. Mirrors drop a package when a later
+# The members whose Patroni cannot use that program. A member with data keeps its etcd until they are upgraded.
+__etcd_blockers: "{{ __etcd_compatibility.blockers | default([]) }}"
+__etcd_waits: "{{ __etcd_blockers | length > 0 and __etcd_has_data }}"
+
+# The pinned release: a package of Debian 14, whose program also runs on Debian 13. Mirrors drop a package when a later
 # one replaces it. Debian's snapshot archive keeps it, under its SHA-1.
 __etcd_package: 3.5.30-2
 __etcd_package_checksums:

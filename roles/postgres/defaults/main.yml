@@ -8,11 +8,7 @@
 # This host's address, as in the list of members.
 postgres_address: "{{ node_address }}"
 
-# `debian`: Debian's package. `pypi`: the Patroni release in files/patroni-requirements.txt, in a virtual environment.
-# docs/databases.md lists the bugs that it fixes. A change causes a rolling restart.
-postgres_patroni: debian
-
-# Environment variables for pip in that case, for example PIP_INDEX_URL.
+# Environment variables for pip, which installs the pinned Patroni release. For example PIP_INDEX_URL.
 postgres_pip_environment: {}
 
 # Databases, each with its owner, the owner's connection limit, and the addresses of its clients. Other databases and

@@ -37,11 +37,6 @@ argument_specs:
         type: str
         default: "{{ node_address }}"
         description: This host's address, as in the list of members.
-      postgres_patroni:
-        type: str
-        choices: [debian, pypi]
-        default: debian
-        description: Patroni from Debian, or a later release from PyPI. A change causes a rolling restart.
       postgres_pip_environment:
         type: dict
         default: {}
@@ -82,7 +77,7 @@ argument_specs:
             description: Addresses from which the role can log in, including load balancers in between.
           collation:
             type: str
-            default: C
+            default: und
             description: An ICU language tag, or C for code points. An existing database keeps its own.
           extensions:
             type: list

@@ -18,10 +18,6 @@
       - path: [/root/.config, /root/.config/patroni]
         directory: true
         mode: "0700"
-      # It would shadow Debian's patronictl.
-      - path: /usr/local/bin/patronictl
-        absent: true
-        when: "{{ postgres_patroni == 'debian' }}"
       - path: /etc/systemd/system/patroni.service.d/bulkhead.conf
         template: patroni.service.j2
         mode: "0644"

@@ -10,19 +10,20 @@
         content: "create_main_cluster = false\n"
         mode: "0644"
 
-- name: Install PostgreSQL and Patroni
+- name: Install PostgreSQL and what Patroni needs
   bulkhead_packages:
     name:
       - postgresql-{{ __postgres_version }}
-      - patroni
+      - patroni # for its unit and its dependencies
       - python3-etcd # needed by Patroni's etcd3 client
+      - python3-pip
       - python3-psycopg2
+      - python3-venv
     policy_rc_d: 101
   register: __postgres_install
 
-- name: Install Patroni from PyPI
-  ansible.builtin.include_tasks: patroni.yml
-  when: postgres_patroni == 'pypi'
+- name: Install the pinned Patroni release
+  ansible.builtin.import_tasks: patroni.yml
 
 # On all members, because any of them can become the primary.
 - name: Install the packages of the databases' extensions

@@ -98,12 +98,21 @@
       changed_when: true
       no_log: true
 
+    - name: Restart the only member while the load balancers hold requests
+      bulkhead_hand_over:
+        tier: databases
+        restart_patroni: true
+      register: __postgres_alone
+      when: inventory_hostname in __postgres_leads and not __postgres_leader_first and postgres_members | length == 1
+
     - name: Restart Patroni and PostgreSQL
       ansible.builtin.systemd_service:
         name: patroni.service
         state: restarted
         daemon_reload: true
-      when: inventory_hostname not in __postgres_leads or not __postgres_leader_first
+      when:
+        - inventory_hostname not in __postgres_leads or not __postgres_leader_first
+        - __postgres_alone is not changed
 
     - name: Wait until the member is back
       bulkhead_wait:

@@ -109,6 +109,11 @@
   ansible.builtin.include_tasks: restart_waiting.yml
   when: not __postgres_bare and not ansible_check_mode and __postgres_self.json.pending_restart | default(false)
 
+# The handler has done this already, unless the primary had to restart in place, which leaves its Patroni running.
+- name: Restart members that run another release of Patroni
+  ansible.builtin.include_tasks: restart.yml
+  when: not ansible_check_mode and __postgres_self.json.patroni.version != __postgres_patroni_version
+
 # The next tasks run on the primary. After a restart, that can be a member that needed none itself.
 - name: Find the primary again
   bulkhead_wait:

@@ -2,6 +2,8 @@
 __postgres_version: 17
 __postgres_data_directory: /var/lib/postgresql/{{ __postgres_version }}/{{ postgres_cluster_name }}
 __postgres_patroni_directory: /opt/patroni
+__postgres_patroni_requirements: "{{ lookup('ansible.builtin.file', 'patroni-requirements.txt') }}"
+__postgres_patroni_version: "{{ __postgres_patroni_requirements | regex_findall('patroni==([0-9.]+)') | first }}"
 __postgres_rest_url: https://{{ postgres_address }}:8008
 __postgres_curl: >-
   curl --silent --fail --noproxy '*' --cacert {{ postgres_pki_directory | quote }}/ca.crt {{ __postgres_rest_url }}

@@ -4,8 +4,8 @@
 # would. Required: rabbitmq_members, rabbitmq_erlang_cookie and rabbitmq_memory_megabytes.
 
 # "4.2": the release of that series that Bulkhead pins. Or any release, such as 4.2.5, with the SHA-256 of its generic
-# build. Empty: Debian's package, which can lose confirmed messages in rare cases (docs/brokers.md, Versions).
-rabbitmq_version: ""
+# build. A later series cannot be undone (docs/brokers.md, Versions).
+rabbitmq_version: "4.2"
 rabbitmq_archive_sha256: ""
 rabbitmq_archive_url: "https://github.com/rabbitmq/rabbitmq-server/releases/download/\
   v{{ rabbitmq_version }}/rabbitmq-server-generic-unix-{{ rabbitmq_version }}.tar.xz"

@@ -12,7 +12,7 @@
 
 - name: Restart brokers
   ansible.builtin.include_tasks: restart.yml
-  loop: "{{ rabbitmq_members | map(attribute='name') }}"
+  loop: "{{ __rabbitmq_restart_order }}"
   loop_control:
     loop_var: __rabbitmq_restarting
   when: inventory_hostname == __rabbitmq_restarting and not ansible_check_mode

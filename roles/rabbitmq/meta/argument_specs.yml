@@ -30,8 +30,8 @@ argument_specs:
             description: Internal address of the host.
       rabbitmq_version:
         type: str
-        default: ""
-        description: C(4.2) for the release that Bulkhead pins, or a release such as 4.2.5. Empty for Debian's package.
+        default: "4.2"
+        description: C(4.2) for the release that Bulkhead pins, or a release such as 4.2.5.
       rabbitmq_archive_sha256:
         type: str
         default: ""

@@ -70,10 +70,6 @@
       - path: "{{ __rabbitmq_tools }}"
         template: rabbitmq-tool.j2
         mode: "0755"
-        when: "{{ __rabbitmq_version | length > 0 }}"
-      - path: "{{ __rabbitmq_tools }}"
-        absent: true
-        when: "{{ __rabbitmq_version | length == 0 }}"
 
       - path: /etc/systemd/system/rabbitmq-server.service.d/bulkhead.conf
         template: rabbitmq-server.service.j2
@@ -112,6 +108,6 @@
         template: rabbitmq.conf.j2
         group: rabbitmq
         mode: "0640"
-        validate: "{{ __rabbitmq_check_program }} {{ __rabbitmq_release if __rabbitmq_version else '' }} %s"
+        validate: "{{ __rabbitmq_check_program }} {{ __rabbitmq_release }} %s"
         notify: Restart brokers
   register: __rabbitmq_files

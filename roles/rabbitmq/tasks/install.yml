@@ -1,5 +1,6 @@
 ---
-# policy_rc_d keeps the package from starting a broker with the user guest and ports without TLS.
+# The package provides Erlang, the user and the unit. policy_rc_d keeps it from starting a broker with the user guest
+# and ports without TLS.
 - name: Install RabbitMQ
   bulkhead_packages:
     # python3-amqp is the client of `bulkhead dead-letters`.
@@ -7,8 +8,7 @@
     policy_rc_d: 101
 
 - name: Install the chosen release
-  ansible.builtin.include_tasks: release.yml
-  when: __rabbitmq_version | length > 0
+  ansible.builtin.import_tasks: release.yml
 
 - name: Let RabbitMQ read the host's key
   ansible.builtin.user:

@@ -75,3 +75,19 @@
          + __rabbitmq_installed.stdout
          | rabbitmq_version_refusals(__rabbitmq_version, __rabbitmq_archive.sha256, inventory_hostname) }}
   any_errors_fatal: true # do not change the other brokers either
+
+- name: Refuse an upgrade that is not confirmed, or that lacks a broker
+  ansible.builtin.assert:
+    that:
+      - __rabbitmq_absent | length == 0
+      - "'rabbitmq' in converge_accepted | default([])"
+    quiet: true
+    fail_msg: >-
+      {{ inventory_hostname }} needs an upgrade to RabbitMQ {{ __rabbitmq_version }}, which cannot be undone.
+      {{ 'It needs all brokers, and these are not in this run: ' ~ __rabbitmq_absent | join(', ')
+         ~ '. Run `bulkhead converge`, without --limit and with all brokers reachable.' if __rabbitmq_absent
+         else 'Run `bulkhead converge`, which asks first, or `bulkhead converge --accept rabbitmq`.' }}
+  vars:
+    __rabbitmq_absent: "{{ rabbitmq_members | map(attribute='name') | reject('in', ansible_play_hosts) }}"
+  when: not ansible_check_mode and __rabbitmq_installed.stdout | rabbitmq_needs_upgrade(__rabbitmq_version)
+  any_errors_fatal: true

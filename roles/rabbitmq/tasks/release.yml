@@ -1,6 +1,5 @@
 ---
-# Installs rabbitmq_version alongside Debian's package, which still provides Erlang, the user and the unit. The
-# directory is renamed into place last, so an interrupted run starts over.
+# The release's directory is renamed into place last, so an interrupted run starts over.
 - name: Check whether the release is installed
   ansible.builtin.stat:
     path: "{{ __rabbitmq_release }}"

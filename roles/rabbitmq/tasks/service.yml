@@ -37,8 +37,8 @@
     output_of: "{{ __rabbitmq_member_program }} status"
   run_once: true
 
-# RabbitMQ 4.0 creates clusters with Mnesia. The feature flag needs all brokers, so a run with only some of them leaves
-# it to a later one.
+# Before 4.2, RabbitMQ creates clusters with Mnesia. The feature flag needs all brokers, so a run with only some of them
+# leaves it to a later one.
 - name: Replace Mnesia with Khepri, which needs only a majority
   ansible.builtin.command:
     argv: [rabbitmqctl, --silent, enable_feature_flag, --opt-in, khepri_db]
@@ -68,7 +68,7 @@
   changed_when: true
   notify: [Restart brokers, Enable new feature flags]
   when:
-    - __rabbitmq_version | length > 0 and not __rabbitmq_bare and __rabbitmq_cluster is not skipped
+    - not __rabbitmq_bare and __rabbitmq_cluster is not skipped
     - __rabbitmq_running != __rabbitmq_version
   vars:
     __rabbitmq_running: >-

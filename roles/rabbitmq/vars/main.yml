@@ -17,7 +17,7 @@ __rabbitmq_pinned:
     url: https://conda.anaconda.org/conda-forge/linux-64/rabbitmq-server-4.2.5-ha770c72_1.conda
     sha256: 384e9342b759c00496f384287bd41d23ec0cc19349d7cdce9c833356493fe032
 __rabbitmq_archive: >-
-  {{ __rabbitmq_pinned[rabbitmq_version | string]
+  {{ __rabbitmq_pinned[rabbitmq_version | rabbitmq_choice]
      | default({'version': rabbitmq_version | string, 'url': rabbitmq_archive_url,
                 'sha256': rabbitmq_archive_sha256}) }}
 __rabbitmq_version: "{{ __rabbitmq_archive.version }}"
@@ -43,3 +43,8 @@ __rabbitmq_joins: "{{ not __rabbitmq_has_data and __rabbitmq_formed }}"
 __rabbitmq_with_data: >-
   {{ __rabbitmq_looked_at | map('extract', hostvars, ['__rabbitmq_disk', 'files']) | flatten | map(attribute='path')
      | select('search', '/mnesia/rabbit@') | map('regex_replace', '^.*/rabbit@', '') }}
+
+# A broker that an interrupted restart left drained goes first, because no other can stop meanwhile.
+__rabbitmq_restart_order: >-
+  {{ (((__rabbitmq_cluster.stdout | default('{}', true) | from_json or {}).drained | default([])
+       | select('in', __rabbitmq_nodes) | list + __rabbitmq_nodes) | unique) | map('replace', 'rabbit@', '') }}

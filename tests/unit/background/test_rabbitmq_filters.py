@@ -53,21 +53,18 @@ def test_member_of_another_cluster_is_refused() -> None:
     assert "ansible_host" in refusal
 
 
-def installed(*series: str, package: str = "4.0.5-6+deb13u2") -> str:
+def installed(*series: str) -> str:
     flags = ",".join(f"'rabbitmq_{name}.0'" for name in series)
-    return f"package {package}\n[khepri_db,{flags}]."
+    return f"package 4.0.5-6+deb13u2\n[khepri_db,{flags}]."
 
 
 @pytest.mark.parametrize(
     ("state", "version"),
     [
-        ("", ""),
         ("", "4.3.5"),
-        (installed("4.0"), ""),
         (installed("4.0"), "4.0.9"),
         (installed("4.0"), "4.2.5"),
         (installed("4.0", "4.1", "4.2"), "4.3.5"),
-        (installed("4.0", "4.1", package="4.1.8-1"), ""),  # a package from elsewhere
     ],
 )
 def test_a_version_that_can_read_the_data_is_accepted(state: str, version: str) -> None:
@@ -82,7 +79,6 @@ def test_a_version_that_can_read_the_data_is_accepted(state: str, version: str) 
         ("", "4.2.5", "", "rabbitmq_archive_sha256"),
         (installed("4.0"), "4.3.5", "0" * 64, "latest release of 4.2"),
         (installed("4.0", "4.2"), "4.1.8", "0" * 64, "data of RabbitMQ 4.2"),
-        (installed("4.0", "4.2"), "", "", "Debian's package"),
     ],
 )
 def test_other_versions_are_refused(state: str, version: str, sha256: str, named: str) -> None:

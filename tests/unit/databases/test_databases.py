@@ -42,9 +42,7 @@ class Cluster:
         self.upstream = "db1"  # of the other standby
         self.routes: list[tuple[str, str]] = []
         self.failing: dict[str, BaseException] = {}
-        self.versions = "patronictl version 4.0.7"
-        self.etcd = dict.fromkeys(NAMES, "3.5.16")
-        self.etcd_program = "/usr/bin/etcd"
+        self.etcd_program = "/opt/etcd-3.5.30-2"
         self.preview = ""
         self.boots = 0
         self.copies = 0
@@ -89,14 +87,8 @@ class Cluster:
             return self.on_disk.pop(0) if self.on_disk else str(self.copies)
         if command == reinit.RECEIVER:
             return "streaming\n"
-        if command == tier.ASKS_FOR_LOGIN:
-            return self.versions if f"{host}: upgrade" in self.log else ""
-        if command == "patronictl version":
-            return self.versions
         if command == machine.CLEAN_UP:
             return ""
-        if command == tier.ETCD:
-            return f"etcd Version: {self.etcd[host]}\nGit SHA: 3.9.1\n"
         if command == tier.ETCD_PROGRAM:
             return f"ExecStart={{ path={self.etcd_program} ; argv[]={self.etcd_program} }}"
         if command == tier.PREVIEW:
@@ -313,50 +305,32 @@ def test_patch_stops_at_the_first_host_that_does_not_return(environment: Invento
     assert cluster.boots == 1
 
 
-def test_a_new_etcd_that_patroni_cannot_use_stays_on_one_host(
-    environment: Inventory, cluster: Cluster
-) -> None:
-    cluster.versions = "user name is empty\npatronictl version 4.0.7"
-    with pytest.raises(FailedError, match=r"etcd version that Patroni 4\.0\.7 does not support") as failed:
-        run_patch(environment, cluster)
-    assert "postgres_patroni: pypi" in failed.value.hint
-    with pytest.raises(FailedError, match="db2 now has an etcd version"):
-        run_patch(environment, cluster, "db3")
-    assert cluster.boots == 1
-    cluster.versions = "user name is empty\npatronictl version 4.1.4"
-    run_patch(environment, cluster, "db3")
-
-
-def test_single_database_host_announces_downtime_and_checks_etcd_first(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    nodes = {"db1": cluster.inspect()["db1"]}
-    monkeypatch.setattr(cluster, "inspect", lambda: nodes)
+def test_single_database_host_announces_downtime(cluster: Cluster) -> None:
     service = tier.DatabaseService(["db1"], cluster)
     assert not service.why_manual("db1")
     assert service.check(["db1"])[0].startswith("Downtime")
     service.require_spare("db1")
-    cluster.preview = "Inst etcd-server [3.5.16-4] (3.5.30-1 Debian:13/stable [amd64])\n"
-    with pytest.raises(FailedError, match=r"4\.0\.7 .* 3\.5\.30"):
-        service.before_upgrade("db1")
 
 
-def test_incompatible_etcd_is_not_installed(environment: Inventory, cluster: Cluster) -> None:
-    cluster.preview = (
-        "Inst etcd-client [3.5.16-4] (3.6.6-1 Debian:14/stable [amd64])\n"
-        "Inst etcd-server [3.5.16-4] (3.6.6-1 Debian:14/stable [amd64])\n"
-    )
-    with pytest.raises(
-        FailedError, match=r"db2 was not upgraded: etcd 3\.6\.6 .* must have 3\.5\.26"
-    ) as failed:
+def test_apt_does_not_replace_the_running_etcd(environment: Inventory, cluster: Cluster) -> None:
+    cluster.preview = "Inst etcd-server [3.5.16-4] (3.6.6-1 Debian:14/stable [amd64])\n"
+    pinned, cluster.etcd_program = cluster.etcd_program, "/usr/bin/etcd"
+    with pytest.raises(FailedError, match="db2 was not upgraded") as failed:
         run_patch(environment, cluster)
-    assert "apt-mark hold etcd-server" in failed.value.hint
+    assert "bulkhead converge" in failed.value.hint
     assert cluster.log == ["db2: update"]
-    cluster.etcd = dict.fromkeys(NAMES, "3.5.26")
+    cluster.etcd_program = pinned
     run_patch(environment, cluster, "db2")
-    # Debian's version does not matter while the operator's program runs.
-    cluster.etcd, cluster.etcd_program = dict.fromkeys(NAMES, "3.5.16"), "/opt/etcd-0123456789ab"
-    run_patch(environment, cluster, "db2")
+
+
+@pytest.mark.parametrize(
+    ("etcd", "patroni", "expected"),
+    [((3, 5, 16), (4, 0, 7), True), ((3, 5, 30), (4, 0, 7), False), ((3, 5, 30), (4, 1, 6), True)],
+)
+def test_later_etcd_needs_a_later_patroni(
+    etcd: etcd_versions.Version, patroni: etcd_versions.Version, expected: bool
+) -> None:
+    assert etcd_versions.can_serve_patroni(etcd, patroni) is expected
 
 
 @pytest.mark.parametrize(

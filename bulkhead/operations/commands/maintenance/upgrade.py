@@ -38,11 +38,7 @@ def upgrade_action(
         if not machine.clean_up(host, machines):  # no reason to leave the host out of service
             report(f"old kernels or downloaded packages were not removed: see {machine.LOG}")
 
-    def verify(host: str) -> None:
-        for service in services_for(host, services):
-            service.after_restart(host)
-
     def repair(host: str) -> None:
         machines.work(host, machine.REPAIR, 2 * UPGRADE_SECONDS)
 
-    return Action("patch", event, run, prepare=prepare, verify=verify, repair=repair)
+    return Action("patch", event, run, prepare=prepare, repair=repair)

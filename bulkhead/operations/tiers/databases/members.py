@@ -32,6 +32,12 @@ change postgresql.conf " host=$1 " " host=$2 "
 kill -HUP "$(head -n 1 postmaster.pid)"
 """
 FOLLOW_SECONDS = 2.0
+# Patroni starts PostgreSQL as a standby, and promotes it once it has the lease.
+RESTART_PATRONI = f"""\
+systemctl daemon-reload && systemctl restart patroni.service || exit
+until [ "$({patroni.PSQL} postgres --command 'SELECT pg_is_in_recovery()' 2>/dev/null)" = f ]; do
+    sleep 0.1
+done"""
 # For running requests before a switchover. New ones wait meanwhile, so one long poll must not cost more.
 DRAIN_SECONDS = 5.0
 
@@ -83,6 +89,14 @@ class RealMembers(Facade):
             if not trigger.done():
                 trigger.set_result("")
             thread.join(FOLLOW_SECONDS)
+
+
+class OnlyMember(RealMembers):
+    """A single database host whose Patroni must restart, and PostgreSQL with it."""
+
+    def switch(self, leader: str, candidate: str, seconds: float) -> str:
+        self.work(leader, shlex.join(["timeout", f"{seconds:g}", "sh", "-c", RESTART_PATRONI]), 2 * seconds)
+        return ""
 
 
 def require(inventory: Inventory, host: str | None) -> None:

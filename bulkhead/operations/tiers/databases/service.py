@@ -2,17 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 
 from bulkhead.errors import FailedError, RefusedError
-from bulkhead.node.databases.etcd_versions import (
-    LOGIN_SINCE,
-    PATRONI_LOGS_IN_SINCE,
-    shown,
-    version_of,
-    why_apart,
-)
 from bulkhead.operations.skeleton.machine import PREVIEW, UPGRADE_SECONDS
 from bulkhead.operations.skeleton.service import LiveTier, Report, Service, wait_until_passes
 from bulkhead.operations.tiers.databases import switchover
@@ -20,19 +12,6 @@ from bulkhead.operations.tiers.databases.members import Members, RealMembers, re
 
 RETURN_SECONDS = 600.0
 QUORUM_OF_HOSTS = 3
-# From 3.5.28 on, and perhaps after a Debian security update, etcd requires authentication to list its
-# members. Patroni authenticates for that since 4.1.1. An older Patroni works as long as one etcd member still
-# allows it.
-ASKS_FOR_LOGIN = """\
-address=$(sed -n 's/^  listen: \\(.*\\):8008$/\\1/p' /etc/patroni/config.yml)
-curl --silent --max-time 10 --cacert /etc/bulkhead/pki/ca.crt --data '{}' \\
-    "https://$address:2379/v3/cluster/member/list" | grep --only-matching 'user name is empty'
-patronictl version"""
-LATER_PATRONI = (
-    "Install a later Patroni first: set `postgres_patroni: pypi` in group_vars/databases, then run "
-    "`bulkhead converge databases`."
-)
-ETCD = "etcd --version"
 ETCD_PROGRAM = "systemctl show --property=ExecStart etcd.service"
 
 
@@ -82,13 +61,12 @@ class DatabaseService(Service):
         )
 
     def before_upgrade(self, host: str) -> None:
-        for other in self.hosts:  # an earlier run may have stopped because of one of them
-            if other != host:
-                _require_compatible(other, self._members)
-        _require_matching_etcd(host, self._members)
-
-    def after_restart(self, host: str) -> None:
-        _require_compatible(host, self._members)
+        """apt must not replace a running etcd: only a converge checks that against the others and Patroni."""
+        is_packaged = "path=/usr/bin/" in self._members.work(host, ETCD_PROGRAM, 30)
+        if is_packaged and "Inst etcd-server " in self._members.work(host, PREVIEW, UPGRADE_SECONDS):
+            raise FailedError(
+                f"{host} was not upgraded: it does not run the pinned etcd.", hint="Run `bulkhead converge`."
+            )
 
 
 def plan(members: Members, host: str | None) -> tuple[list[str], str]:
@@ -106,48 +84,6 @@ def plan(members: Members, host: str | None) -> tuple[list[str], str]:
     assert cluster.leader is not None
     primary = cluster.leader.name
     return [host] if host is not None else [*(name for name in nodes if name != primary), primary], primary
-
-
-def _require_matching_etcd(host: str, members: Members) -> None:
-    """Refuses an etcd version that is incompatible with the current members, as Debian's next one may be."""
-    # Inst etcd-server [3.5.16-4] (3.6.6-1 Debian:14/stable [amd64])
-    line = re.search(
-        r"^Inst etcd-server .*\((.*)$", members.work(host, PREVIEW, UPGRADE_SECONDS), re.MULTILINE
-    )
-    candidate = version_of(line[1]) if line else None
-    if candidate is None or "path=/opt/" in members.work(
-        host, ETCD_PROGRAM, 30
-    ):  # etcd_program replaces Debian's
-        return
-    running = [version for name in members.inspect() if (version := version_of(members.work(name, ETCD, 30)))]
-    if reason := why_apart(candidate, running):
-        raise FailedError(
-            f"{host} was not upgraded: {reason}.",
-            hint="Set etcd_program to the required version first (docs/databases.md). To upgrade only the "
-            "other packages, run `sudo apt-mark hold etcd-server` on every database host.",
-        )
-    # With more members, _require_compatible() stops the run while the others still serve Patroni.
-    if len(running) == 1 and candidate >= LOGIN_SINCE:
-        patroni = version_of(members.work(host, "patronictl version", 30))
-        if patroni and patroni < PATRONI_LOGS_IN_SINCE:
-            raise FailedError(
-                f"{host} was not upgraded: Patroni {shown(patroni)} cannot use etcd {shown(candidate)}.",
-                hint=LATER_PATRONI,
-            )
-
-
-def _require_compatible(host: str, members: Members) -> None:
-    """Stops the upgrade before Patroni loses the last etcd member that it can work with."""
-    output = members.work(host, ASKS_FOR_LOGIN, 30)
-    version = re.search(r"version (\d+)\.(\d+)\.(\d+)", output)
-    if "user name is empty" not in output or version is None:
-        return
-    if tuple(map(int, version.groups())) >= PATRONI_LOGS_IN_SINCE:
-        return
-    raise FailedError(
-        f"{host} now has an etcd version that Patroni {'.'.join(version.groups())} does not support.",
-        hint=f"Do not upgrade another host. {LATER_PATRONI}",
-    )
 
 
 def service(tier: LiveTier) -> Service:

@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bulkhead.cluster import patroni
-from bulkhead.config.problem import listed
-from bulkhead.config.tiers import tiers_of
 from bulkhead.status import operations
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
@@ -79,7 +77,6 @@ def database(judge: Judge) -> Database | None:
             if late and "patroni" in node.late:
                 judge.silent(node, "patroni", "", judge.journal(node.host, "patroni"))
     _check_etcd(judge, nodes)
-    _check_etcd_exposure(judge, nodes)
     return Database(
         leader=leader_of(judge),
         paused=cluster is not None and cluster.paused,
@@ -367,24 +364,6 @@ def _check_etcd(judge: Judge, nodes: list[HostFacts]) -> None:
             "PostgreSQL cannot fail over",
             "bring the database hosts back first",
         )
-
-
-def _check_etcd_exposure(judge: Judge, nodes: list[HostFacts]) -> None:
-    """The firewall accepts local traffic. Judges by etcd's behaviour, because Debian may backport the fix."""
-    hosts = [
-        node.host
-        for node in nodes
-        if node.etcd
-        and not node.etcd.needs_login
-        and any(tier.runs_application for tier in tiers_of(judge.inventory, node.host))
-    ]
-    if hosts:
-        message = (
-            f"etcd shares {listed(hosts)} with the application, and has security bugs that let a compromised "
-            "application block failovers or control the database"
-        )
-        hint = "install a fixed etcd: set postgres_patroni, and then etcd_version (docs/databases.md)"
-        judge.report(Code.etcd_exposed, hosts, message, hint)
 
 
 def _may_be_healthy(nodes: list[HostFacts], needed: int) -> bool:

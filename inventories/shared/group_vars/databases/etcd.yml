@@ -2,7 +2,6 @@
 # etcd runs on the database hosts. It holds the lease of Patroni's primary, and the operations' lock and ledger.
 etcd_members: "{{ groups[databases_group] | node_servers(hostvars) }}"
 etcd_cluster_token: bulkhead-{{ environment_name }}
-etcd_old_patroni: "{{ postgres_patroni | default('debian') == 'debian' }}"
 etcd_users: >-
   {{ [__etcd_users, query('per_application', '__etcd_scheduler')] | flatten
      + (__etcd_cache_users if groups[caches_group] | default([]) | length > 0 else [])
