@@ -12,6 +12,10 @@ def summary(pool):
     return json.loads(node("lb1").check_output("cat /run/haproxy-meter/summary.json"))["pools"][pool]
 
 
+def test_hsts_is_on_by_default(client: Client) -> None:
+    assert client.get("/").headers["strict-transport-security"] == "max-age=300"
+
+
 def test_a_response_has_the_id_under_which_the_request_is_logged(client: Client) -> None:
     response = client.get("/traced", {"X-Request-ID": "mine"})
     request_id = response.headers["x-request-id"]

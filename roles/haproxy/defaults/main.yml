@@ -35,8 +35,8 @@ haproxy_rabbitmq_port: 5671
 haproxy_valkey_servers: []
 haproxy_valkey_port: 6379
 
-# Off, because browsers remember it, and then refuse a certificate that they do not trust. `bulkhead new` sets it.
-haproxy_hsts_seconds: 0
+# Short, because browsers that remember it refuse a certificate that they do not trust. 0 sends no header.
+haproxy_hsts_seconds: 300
 
 haproxy_public_names: []
 # By default, the site is public under all of its names.

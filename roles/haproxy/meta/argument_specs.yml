@@ -241,8 +241,9 @@ argument_specs:
         description: Port of Valkey with TLS, on the internal addresses and the members.
       haproxy_hsts_seconds:
         type: int
-        default: 0
-        description: Time for which browsers use only HTTPS, unless the application sends its own HSTS header.
+        default: 300
+        description: >-
+          Time for which browsers use only HTTPS, unless the application sends its own HSTS header. 0 sends none.
       haproxy_public_names:
         type: list
         elements: str
