@@ -18,6 +18,7 @@ import urllib.parse
 NAME, ADDRESS = sys.argv[1:3]
 PKI = pathlib.Path("/etc/bulkhead/pki")
 SWITCHES = pathlib.Path("/run/sample")
+PATRONI_PORT = 8008
 # The path for which Patroni returns 200, by role.
 PATRONI = {"primary": "/primary", "replica": "/quorum?lag=2GB"}
 
@@ -28,7 +29,9 @@ class Web(http.server.BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         url = urllib.parse.urlsplit(self.path)
         query = dict(urllib.parse.parse_qsl(url.query))
-        if url.path == "/readyz":
+        if self.server.server_address[1] == PATRONI_PORT:
+            self.respond_as_patroni()
+        elif url.path == "/readyz":
             self.say(503 if (SWITCHES / "unready").exists() else 200)
         elif query.get("crash") == NAME:
             self.close_connection = True
@@ -41,12 +44,19 @@ class Web(http.server.BaseHTTPRequestHandler):
         self.do_GET()
 
     def do_OPTIONS(self) -> None:
-        """Responds to HAProxy as Patroni does, without a body, which HAProxy would not read."""
+        self.respond_as_patroni()
+
+    def respond_as_patroni(self) -> None:
         if (SWITCHES / "busy").exists():
             time.sleep(2)  # the delay is the fault under test: Patroni waits this long for a busy PostgreSQL
         role = (SWITCHES / "role").read_text().strip() if (SWITCHES / "role").exists() else ""
         self.send_response(200 if self.path == PATRONI.get(role) else 503)
         self.end_headers()
+        if self.command == "GET":
+            xlog = {"location" if role == "primary" else "replayed_location": 1}
+            status = {"role": role, "timeline": 1, "xlog": xlog, "dcs_last_seen": int(time.time())}
+            self.wfile.write(json.dumps(status).encode())
+            self.close_connection = True
 
     def say(self, status: int) -> None:
         port = self.server.server_address[1]
@@ -104,7 +114,7 @@ class Plain(socketserver.ThreadingTCPServer):
     daemon_threads = True
 
 
-servers = [Secured(port) for port in (8001, 8002, 8008)] + [
+servers = [Secured(port) for port in (8001, 8002, PATRONI_PORT)] + [
     Plain((ADDRESS, port), Echo) for port in (8003, 5432)
 ]
 threads = [threading.Thread(target=server.serve_forever) for server in servers]

@@ -1,4 +1,4 @@
--- Managed by Ansible. Follows the health checks of the database and the cache (docs/adr/0050).
+-- Managed by Ansible. Follows the health checks of the database and the cache (docs/adr/0050 and 0053).
 -- Its arguments are an empty map, and ROLE:BACKEND:SECONDS for each back end. ROLE is primary, standby or cache.
 -- SECONDS is how long a member that is down keeps its sessions, if it may only have stalled.
 local POLL_MILLISECONDS = 200
@@ -6,27 +6,22 @@ local POLL_MILLISECONDS = 200
 local FAILOVER_SECONDS = 60
 -- For the application to reconnect, and to work off the held requests.
 local RECOVERY_SECONDS = 15
--- After this host was frozen for that long, a restore may have undone its standby's rows. The checks must catch up.
-local FROZEN_SECONDS, THAW_SECONDS = 15, 10
--- A map, because health checks cannot call Lua. Its keys are `running`, and the back ends whose primary is suspect.
+-- A database member gets connections only while it has a lease. That outlasts a standby's change to a new primary, and
+-- expires before a restore can finish without the member, which Patroni must drop first. Leases use the system's clock,
+-- because HAProxy's own skips a freeze.
+local LEASE_SECONDS = 15
+-- The longest time between two responses of a busy Patroni.
+local REPORT_SECONDS = 5
+-- A map, because health checks cannot call Lua. Its keys are `running`, the back ends whose primary is suspect, and
+-- BACKEND/SERVER for each standby without a lease.
 local FLAGS = ...
 
 local watched, suspects, stalled = {}, {}, {}
 for _, argument in ipairs({ select(2, ...) }) do
     local role, name, seconds = argument:match("(.+):(.+):(.+)")
-    watched[name] = { role = role, stall_seconds = tonumber(seconds), healthy_at = 0, down_at = 0 }
-end
-
-local polled_at, thawed_at = os.time(), 0
-
--- By the system's clock, because HAProxy's own skips a freeze.
-local function is_thawing()
-    local now = os.time()
-    if now - polled_at > FROZEN_SECONDS then
-        thawed_at = now
-    end
-    polled_at = now
-    return now >= thawed_at and now < thawed_at + THAW_SECONDS
+    watched[name] = {
+        role = role, stall_seconds = tonumber(seconds), healthy_at = 0, down_at = 0, members = {}, leased_until = 0,
+    }
 end
 
 local function set_flag(key, is_set)
@@ -42,17 +37,97 @@ local function checked_stats(server)
     return (server:tracking() or server):get_stats()
 end
 
+-- Keeps what the member's last check has reported (templates/haproxy/postgres.cfg.j2). HAProxy does not.
+local function record(members, name, stats)
+    if not members[name] then
+        -- After a reload, a server that is up had a lease in the old worker.
+        local is_inherited = stats.status:find("^UP") and not (stats.check_status or ""):find("INI")
+        members[name] = { reported_at = 0, leased_until = is_inherited and os.time() + LEASE_SECONDS or 0 }
+    end
+    local member, report = members[name], stats.last_chk or ""
+    local function field(key)
+        return tonumber(report:match(key .. "=(%d+)") or "")
+    end
+    if field("sent") then
+        member.reported_at, member.clock, member.timeline = field("sent"), field("clock") or 0, field("timeline")
+        member.position, member.is_primary = field("written") or field("replayed"), field("written") ~= nil
+    end
+end
+
 -- Returns the statistics of each server that is down, and whether any server passed its last check.
-local function inspect(backend)
+local function inspect(backend, members)
     local down, is_healthy = {}, false
     for name, server in pairs(backend.servers) do
         local stats = checked_stats(server)
+        record(members, name, stats)
         is_healthy = is_healthy or stats.status == "UP" -- "UP 2/3" after a failed check
         if stats.status:find("^DOWN") or stats.status:find("^MAINT") then
             down[name] = stats
         end
     end
     return down, is_healthy
+end
+
+-- Returns the members that have just reported, the most advanced of them, and by how many they outnumber the others.
+-- A primary outweighs any number.
+local function survey(members)
+    local witnesses, newest, margin, has_primary = {}, { timeline = 0, position = 0 }, 0, false
+    for _, member in pairs(members) do
+        local is_recent = math.abs(os.time() - member.reported_at) <= REPORT_SECONDS
+        local is_witness = is_recent and member.timeline and member.position
+        margin = margin + (is_witness and 1 or -1)
+        if is_witness then
+            witnesses[member], has_primary = true, has_primary or member.is_primary
+            local is_further = member.timeline == newest.timeline and member.position > newest.position
+            if is_further or member.timeline > newest.timeline then
+                newest = member
+            end
+        end
+    end
+    return witnesses, newest, has_primary and math.huge or margin
+end
+
+-- A standby cannot know that it has missed a restore, so the other members must confirm its data.
+local function renew_standby_leases(members)
+    local witnesses, newest, margin = survey(members)
+    for _, member in pairs(members) do
+        local has_lease = os.time() < member.leased_until
+        if witnesses[member] and member.timeline == newest.timeline and margin >= (has_lease and 0 or 1) then
+            -- After an absence it must catch up first: `db.load` and `db.restore --app` start no timeline.
+            member.goal = has_lease and 0 or math.min(member.goal or math.huge, newest.position)
+            if member.position >= member.goal then
+                member.leased_until, member.goal = member.reported_at + LEASE_SECONDS, nil
+            end
+        else
+            member.goal = nil
+            -- The clock of a virtual machine may have stood still with it.
+            if member.timeline and member.timeline < newest.timeline and newest.clock > member.leased_until then
+                member.leased_until = 0
+            end
+        end
+    end
+end
+
+local function update_leases(backend, down, state)
+    if state.role == "standby" then
+        renew_standby_leases(state.members)
+    end
+    local earliest = os.time() + LEASE_SECONDS -- for a member that comes up before the next poll
+    for name, member in pairs(state.members) do
+        if state.role == "primary" then -- it has Patroni's lease whenever it passes a check
+            member.leased_until = math.max(member.leased_until, member.reported_at + LEASE_SECONDS)
+        else
+            local has_expired = os.time() >= member.leased_until
+            set_flag(backend:get_name() .. "/" .. name, has_expired)
+            if has_expired and backend.servers[name]:get_cur_sess() > 0 then
+                backend.servers[name]:shut_sess()
+            end
+        end
+        if not down[name] then
+            earliest = math.min(earliest, member.leased_until)
+        end
+    end
+    state.leased_until = earliest
 end
 
 local function has_responded(stats)
@@ -86,15 +161,13 @@ local function is_failing_over(backend, is_healthy, state)
 end
 
 local function poll()
-    local is_running, distrusts_standbys = false, is_thawing()
+    local is_running = false
     for name, state in pairs(watched) do
         local backend = core.backends[name]
-        if distrusts_standbys and state.role == "standby" then
-            for _, server in pairs(backend.servers) do
-                server:shut_sess()
-            end
+        local down, is_healthy = inspect(backend, state.members)
+        if state.role ~= "cache" then
+            update_leases(backend, down, state)
         end
-        local down, is_healthy = inspect(backend)
         close_lost_sessions(backend, down, state)
         if state.role ~= "standby" then
             suspects[name] = not is_healthy and backend:get_srv_act() > 0
@@ -133,7 +206,16 @@ core.register_action("await_check", { "http-req", "tcp-req" }, function(_, name)
     end
 end, 1)
 
-core.register_fetches("is_thawing", is_thawing)
+-- `lua.await_leases BACKEND` waits until every member that is up has a lease. The checks renew it, or mark it down.
+core.register_action("await_leases", { "tcp-req" }, function(_, name)
+    for _ = 1, LEASE_SECONDS * 1000 // POLL_MILLISECONDS do
+        if os.time() < watched[name].leased_until then
+            return act.CONTINUE
+        end
+        core.msleep(POLL_MILLISECONDS)
+    end
+    return act.DENY
+end, 1)
 
 -- `lua.failing_server(BACKEND)` is a random server that is down only because the checked page returns 500.
 core.register_fetches("failing_server", function(_, backend)
