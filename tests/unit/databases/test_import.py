@@ -136,6 +136,23 @@ def test_notes_do_not_block_the_import() -> None:
 
 
 @pytest.mark.parametrize(
+    ("source", "cluster", "described", "refused"),
+    [
+        ("sv_SE.utf8", "und", None, True),
+        ("C.UTF-8", "und", None, True),
+        ("C.UTF-8", "und", "und", False),
+        ("en_US.UTF-8", "und", None, False),
+        ("en_US.UTF-8", "C", None, False),
+    ],
+)
+def test_default_collation_does_not_replace_the_sources(
+    source: str, cluster: str, described: str | None, refused: bool
+) -> None:
+    facts = {"source": OLD | {"collation": source}, "cluster": NEW | {"collation": cluster, "copied": False}}
+    assert bool(import_checks.sort_order_problems(facts, described)) is refused
+
+
+@pytest.mark.parametrize(
     ("locale", "collation"), [("en_US.UTF-8", "und"), ("sv_SE.utf8", "sv-SE"), ("POSIX", "C"), ("da", "da")]
 )
 def test_note_names_the_collation_that_keeps_the_order(locale: str, collation: str) -> None:

@@ -262,6 +262,20 @@ def notes(facts: Facts) -> list[str]:
     return messages
 
 
+def sort_order_problems(facts: Facts, described: str | None) -> list[Problem]:
+    """The default collation must not replace the source's, unless the description names it."""
+    before, cluster = _sort_order(facts["source"]["collation"]), facts["cluster"]
+    if described or cluster["copied"] or cluster.get("collation") != "und" or before == "und":
+        return []
+    return [
+        Problem(
+            f"The source sorts text by {facts['source']['collation']}, and the cluster by the default, und.",
+            f"To keep the order, set `collation: {before}`, drop the cluster's empty database, and converge. "
+            "To change it, set `collation: und`.",
+        )
+    ]
+
+
 def _sort_order(locale: str) -> str:
     """The `collation` that is closest to a locale of the C library or ICU."""
     tag = locale.partition(".")[0].partition("@")[0].replace("_", "-")

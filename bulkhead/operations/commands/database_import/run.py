@@ -90,6 +90,9 @@ def begin(run: Import, source: Source, *, replicates_back: bool) -> None:
         raise RefusedError(f"{run.where} has already been imported.", hint=run.see_progress)
     target = run.cluster.target()
     checks.require(checks.problems(run.facts, target, source, replicates_back=replicates_back))
+    checks.require(
+        checks.sort_order_problems(run.facts, run.operation.inventory.application.get("collation"))
+    )
     old, new = run.source, run.facts["cluster"]
     size = byte_count(sum(size for _, size in old["tables"]))
     run.say(
