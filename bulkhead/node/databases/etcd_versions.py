@@ -15,7 +15,7 @@ PATRONI_LOGS_IN_SINCE: Version = (4, 1, 1)
 
 
 def version_of(text: str) -> Version | None:
-    """The first version in a text, such as `etcd Version: 3.5.16` or Debian's `3.5.16-4`."""
+    """The first version in a text, such as `etcd Version: 3.5.16`."""
     match = re.search(r"(\d+)\.(\d+)\.(\d+)", text)
     return (int(match[1]), int(match[2]), int(match[3])) if match else None
 

@@ -1,4 +1,4 @@
-"""The database has the description's collation."""
+"""The database sorts text with the default collation, und."""
 
 from cluster import APPLICATION, found, leader, superuser, wait_until_healthy
 

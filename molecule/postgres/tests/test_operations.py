@@ -22,13 +22,6 @@ from bulkhead.config.places import FILES
 from tests.scenario import only_long
 
 COMMAND_SECONDS = 900
-# Prints the program of Debian's next release, and installs nothing.
-LATER_ETCD = """set -e; cd "$(mktemp -d)"; mkdir lists
-awk '$3 == "trixie" { $1 = "deb [check-valid-until=no]"; $3 = "forky"; print }' \
-    /etc/apt/sources.list >next.list
-apt="apt-get -qq -o Dir::Etc::SourceList=$PWD/next.list -o Dir::State::Lists=$PWD/lists -o Dir::Cache=$PWD"
-$apt update >&2 && $apt download etcd-server/forky >&2
-dpkg-deb --extract etcd-server_*.deb . && base64 usr/bin/etcd"""
 PAUSE_SECONDS = 15  # a busy machine needs some seconds, and a failover at least 20
 
 
@@ -73,45 +66,45 @@ def converged(**variables: str) -> subprocess.CompletedProcess[str]:
     return converge("--tags", "etcd,postgres", "--extra-vars", json.dumps(variables))
 
 
-def etcd_versions() -> set[str]:
-    ask_etcd = "curl --silent --cacert /etc/bulkhead/pki/ca.crt https://{}:2379/version"
-    responses = (
-        on_node(member, ask_etcd.format(environment().host(member).node_address)) for member in MEMBERS
-    )
-    return {json.loads(response)["etcdserver"] for response in responses}
+def etcd_programs() -> set[str]:
+    command = "readlink /proc/$(systemctl show --value --property=MainPID etcd)/exe"
+    return {on_node(member, command).strip() for member in MEMBERS}
 
 
-def change(run: str, patroni: str, **variables: str) -> None:
+def change(run: str, **variables: str) -> None:
     """Converges with these variables and switches over, while a client writes."""
     wait_until_healthy()
     with numbering(run) as numbers:
         result = converged(**variables)
         assert result.returncode == 0, result.stdout[-4000:]
-        assert {ask("patroni", member)["patroni"]["version"] for member in MEMBERS} == {patroni}
-        assert patroni in on_node("db1", "patronictl version")
         wait_until_healthy()
         bulkhead("db.switchover")
     print(f"{len(numbers.acknowledged)} rows acknowledged, longest gap {numbers.longest_gap:.1f} s")
     assert numbers.missing(leader() or "") == set()
 
 
+def test_pinned_releases_run_whatever_obsolete_variables_say() -> None:
+    wait_until_healthy()
+    result = converged(postgres_patroni="debian", etcd_version="")
+    assert result.stdout.count("changed=0 ") == len(MEMBERS), result.stdout[-4000:]
+    assert {ask("patroni", member)["patroni"]["version"] for member in MEMBERS} == {"4.1.6"}
+    assert "4.1.6" in on_node("db1", "patronictl version")
+    assert etcd_programs() == {"/opt/etcd-3.5.30-2"}
+
+
 @only_long
-def test_patroni_and_etcd_upgrade_and_return_to_debians_versions(tmp_path) -> None:
+def test_etcd_program_replaces_the_pinned_release(tmp_path) -> None:
+    (pinned,) = etcd_programs()
     program = tmp_path / "etcd"
-    program.write_bytes(base64.b64decode(on_node("db1", LATER_ETCD)))
-    debians = etcd_versions()
+    program.write_bytes(base64.b64decode(on_node("db1", f"base64 {pinned}")))
 
-    # Both at once are refused, because etcd would change first.
-    refused = converged(postgres_patroni="pypi", etcd_program=str(program))
-    assert "needs Patroni 4.1.1 or later" in " ".join(refused.stdout.split())
-    assert "not a program of etcd" in " ".join(converged(etcd_program="/bin/true").stdout.split())
-    assert etcd_versions() == debians
+    assert "not an etcd binary" in " ".join(converged(etcd_program="/bin/true").stdout.split())
+    assert etcd_programs() == {pinned}
 
-    change("patroni", "4.1.6", postgres_patroni="pypi")
-    change("etcd", "4.1.6", postgres_patroni="pypi", etcd_program=str(program))
-    assert etcd_versions().isdisjoint(debians)
-    again = converged(postgres_patroni="pypi", etcd_program=str(program))
+    change("own", etcd_program=str(program))
+    assert pinned not in etcd_programs()
+    again = converged(etcd_program=str(program))
     assert again.stdout.count("changed=0 ") == len(MEMBERS), again.stdout[-4000:]
 
-    change("debian", "4.0.7")
-    assert etcd_versions() == debians
+    change("pinned")
+    assert etcd_programs() == {pinned}

@@ -3,8 +3,8 @@
 A member that is known by this address and has run before is removed first: without its data it has forgotten
 its votes and must not reuse its old identity.
 
-It is not added as a learner: etcd before 3.5.24 can forget that a learner was promoted, and Debian 13 has
-3.5.16.
+It is not added as a learner: etcd before 3.5.24 can forget that a learner was promoted, and the other members
+may still await their upgrade.
 """
 
 from __future__ import annotations
