@@ -11,6 +11,9 @@
     ansible_python_interpreter: "{{ ansible_playbook_python }}"
     lab_hosts: "{{ groups['all'] | difference(['localhost']) | sort }}"
     lab_state: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}"
+    lab_kernel_hosts: >-
+      {{ lab_hosts | map('extract', hostvars) | selectattr('lab_kernel', 'defined')
+         | selectattr('lab_kernel', 'equalto', 'own') | map(attribute='inventory_hostname') }}
     lab_realtime_budgets: >-
       {{ lab_hosts | map('extract', hostvars) | selectattr('lab_realtime', 'defined') | map(attribute='lab_realtime') }}
     # Without the image of light servers, which scripts/lab builds.
@@ -42,7 +45,7 @@
         path: "{{ lab_state }}/{{ item }}"
         state: directory
         mode: "0700"
-      loop: [nodes, inventory/group_vars/all, inventory/group_vars/load_balancers, log]
+      loop: [nodes, inventory/group_vars/all, inventory/group_vars/load_balancers, inventory/host_vars, log]
 
     - name: Generate the lab's SSH key
       ansible.builtin.command:
@@ -65,6 +68,16 @@
         - {source: known_hosts.j2, name: known_hosts}
         - {source: ssh_config.j2, name: ssh_config}
         - {source: connection.yml.j2, name: inventory/group_vars/all/connection.yml}
+
+    - name: Turn off the firewall of hosts with their own kernel
+      ansible.builtin.copy:
+        content: |
+          ---
+          # Written by lab/create.yml: this host's kernel has no nftables.
+          firewall_enabled: false
+        dest: "{{ lab_state }}/inventory/host_vars/{{ item }}.yml"
+        mode: "0600"
+      loop: "{{ lab_kernel_hosts }}"
 
     - name: Generate missing secrets
       ansible.builtin.command:
@@ -150,9 +163,7 @@
           podman run --rm --privileged --network=none --systemd=false --tmpfs=/memory:exec,mode=0700,size=128m
           localhost/bulkhead-kernel:latest /usr/local/lib/lab/start --check
       when: >-
-        lab_hosts | map('extract', hostvars) | selectattr('lab_kernel', 'defined')
-        | selectattr('lab_kernel', 'equalto', 'own') | map(attribute='inventory_hostname')
-        | map('regex_replace', '^', lab_name ~ '-')
+        lab_kernel_hosts | map('regex_replace', '^', lab_name ~ '-')
         | difference(lab_containers.stdout | from_json | map(attribute='Names') | flatten) | length > 0
       changed_when: false
 
@@ -239,14 +250,16 @@
       when: lab_status == 'running'
 
     # podman mounts the image while the host runs.
-    - name: Create an empty small disk
+    - name: Create the small disk, empty unless it is from a snapshot
       ansible.builtin.shell:
         cmd: |
           set -e
           image={{ lab_state | quote }}/nodes/{{ inventory_hostname }}.ext4
           podman volume rm --force {{ lab_container }}.disk
-          rm -f "$image"
-          mke2fs -q -t ext4 "$image" {{ lab_disk_megabytes | int }}M
+          if [ -z "${BULKHEAD_SNAPSHOT:-}" ]; then
+              rm -f "$image"
+              mke2fs -q -t ext4 "$image" {{ lab_disk_megabytes | int }}M
+          fi
           podman volume create --label=bulkhead.state={{ lab_state | quote }} \
               --opt=type=ext4 --opt=o=loop --opt=device="$image" {{ lab_container }}.disk
       when: lab_status == 'absent' and lab_disk_megabytes is defined

@@ -1,5 +1,5 @@
 ---
-# The layout of `bulkhead new --hosts`, with DNS failover. A fourth host, outside the inventory, serves DNS.
+# The hosts of the scenario `defaults`, with DNS failover. A fourth host, outside the inventory, serves DNS.
 scenario:
   name: dead_host
 ansible:

@@ -208,11 +208,11 @@ def test_the_log_is_as_documented(host: testinfra.host.Host, address: str) -> No
 def test_brokers_accept_clients_at_the_internal_vip(host: testinfra.host.Host, inventory: Inventory) -> None:
     if not inventory.hosts("brokers"):
         pytest.skip("this environment has no brokers, and so no front end for them")
+    # The firewall admits only the hosts that run the application.
+    client = host.get_host(f"ansible://{inventory.hosts('app_servers')[0].name}")
     for vip in inventory.virtual_addresses:
         if vip.kind == "internal":
-            assert (
-                run(host, AMQP, vip.address).stdout.strip() == "1"
-            )  # a method frame: the handshake has started
+            assert run(client, AMQP, vip.address).stdout.strip() == "1"  # a method frame of the handshake
 
 
 def test_every_broker_is_up_in_the_front_end(host: testinfra.host.Host, inventory: Inventory) -> None:

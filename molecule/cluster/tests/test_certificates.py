@@ -51,14 +51,13 @@ def served_until(inventory: Inventory, units: dict[str, list[str]]) -> dict[Endp
 
     def expiry(endpoint: Endpoint) -> datetime | None:
         host, port = endpoint
-        command = ["openssl", "s_client", "-connect", f"{inventory.host(host).node_address}:{port}"]
-        command += ["-starttls", "postgres"] if port in (5432, 6432) else []
-        output = subprocess.run(
-            ["timeout", "20", *command], input=b"", capture_output=True, check=False
-        ).stdout
-        if b"BEGIN CERTIFICATE" not in output:
+        command = f"timeout 20 openssl s_client -connect {inventory.host(host).node_address}:{port}"
+        command += " -starttls postgres" if port in (5432, 6432) else ""
+        # On the host, because of its firewall. After the certificate, a service may send binary data.
+        certificate = ssh(host, f"{command} 2>/dev/null | openssl x509").stdout
+        if not certificate:
             return None
-        return x509.load_pem_x509_certificate(output).not_valid_after_utc
+        return x509.load_pem_x509_certificate(certificate.encode()).not_valid_after_utc
 
     endpoints = [(host, port) for host in units for unit in units[host] for port in SERVICES[unit][0]]
     with ThreadPoolExecutor(4) as pool:

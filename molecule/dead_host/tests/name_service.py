@@ -1,7 +1,7 @@
 """Knot behind a caching resolver, and clients that find the site through them. Run it to start both."""
 
 import base64
-import hashlib
+import os
 import random
 from typing import Any
 
@@ -13,9 +13,9 @@ from tests.lab_operator import STATE, container
 from tests.pebble import shell
 from tests.sequence.site import PATIENT_SECONDS, Site
 
-SERVER, KNOT_PORT, NAME, TTL = "198.18.58.99", 5353, "journal.example", 10
+SERVER, KNOT_PORT, NAME, TTL = "198.18.60.99", 5353, "journal.example", 10
 # Nothing connects to the IPv6 addresses.
-RECORDS = {f"host{number}": (f"198.18.58.1{number}", f"2001:db8::1{number}") for number in (1, 2, 3)}
+RECORDS = {f"host{number}": (f"198.18.60.1{number}", f"2001:db8::1{number}") for number in (1, 2, 3)}
 FOREIGN = "2001:db8::99"  # a record that the cluster does not manage
 
 START = """
@@ -70,8 +70,7 @@ class DnsSite(Site):
 
 
 if __name__ == "__main__":
-    # Derived from the lab's key, so that the hosts of a snapshot can use a new name server.
-    secret = base64.b64encode(hashlib.sha256((STATE / "ssh_key").read_bytes()).digest()).decode()
+    secret = base64.b64encode(os.urandom(32)).decode()
     addresses = [FOREIGN, *(address for pair in RECORDS.values() for address in pair)]
     records = "\n".join(
         f"journal {TTL} {'AAAA' if ':' in address else 'A'} {address}" for address in addresses

@@ -49,8 +49,8 @@ class Migration(migrations.Migration):
 PARTITION = """nft 'add table ip partition
 add chain ip partition in { type filter hook input priority -10; }
 add chain ip partition out { type filter hook output priority -10; }
-add rule ip partition in iif != lo ip saddr 198.18.58.11-198.18.58.13 drop
-add rule ip partition out oif != lo ip daddr 198.18.58.11-198.18.58.13 drop'"""
+add rule ip partition in iif != lo ip saddr 198.18.60.11-198.18.60.13 drop
+add rule ip partition out oif != lo ip daddr 198.18.60.11-198.18.60.13 drop'"""
 FAULTS = {
     "killed": (["kill"], ["start"]),
     "frozen": (["pause"], ["unpause"]),
@@ -149,7 +149,7 @@ def test_primary_stops_and_returns_while_a_repository_is_down() -> None:
         started = time.time()
         on(
             primary,
-            f"timeout 5 patronictl -c /etc/patroni/config.yml restart --force dead_host {primary}; true",
+            f"timeout 5 patronictl -c /etc/patroni/config.yml restart --force defaults {primary}; true",
         )
         wait_for_writes(primary)
         seconds = time.time() - started
@@ -205,7 +205,6 @@ def test_work_goes_on_and_the_host_catches_up(load: Load, host: str, fault: str)
     assert visits.failed(after=FAILOVER_SECONDS) == []
 
 
-@pytest.mark.step(name="recovery")
 def test_changed_settings_keep_the_host_out_until_a_converge() -> None:
     setting = f"ADDED_{time.time():.0f}"
     with down("host3"):
@@ -226,7 +225,6 @@ def test_changed_settings_keep_the_host_out_until_a_converge() -> None:
     wait_until_healed()
 
 
-@pytest.mark.step(name="recovery")
 def test_missed_rollback_and_a_cold_start() -> None:
     rolled_back = release_of("host1")
     with down("host1"):
@@ -261,7 +259,6 @@ def test_missed_rollback_and_a_cold_start() -> None:
     assert min(log_times("host1", tick, started)) > switched
 
 
-@pytest.mark.step(name="recovery")
 def test_backup_and_restore_without_a_repository_host() -> None:
     site, address = Site(inventory.load()), RECORDS["host2"][0]
     kept, undone = int(time.time()), int(time.time()) + 1
@@ -288,7 +285,6 @@ def test_backup_and_restore_without_a_repository_host() -> None:
     assert on("host1", has_undone) == "0"
 
 
-@pytest.mark.step(name="recovery")
 def test_reboot_fails_no_client_that_respects_the_ttl(load: Load) -> None:
     with load.counted("patch host2 --reboot") as counts:
         bulkhead("patch", "host2", "--reboot", "--yes")
@@ -296,7 +292,6 @@ def test_reboot_fails_no_client_that_respects_the_ttl(load: Load) -> None:
     assert not counts.failed
 
 
-@pytest.mark.step(name="recovery")
 def test_host_that_missed_a_deploy_is_replaced() -> None:
     destroy("host3")
     wait_for_writes("host1")

@@ -1,4 +1,4 @@
-"""Pinned versions, and what happens without a converge."""
+"""What happens without a converge."""
 
 import json
 
@@ -9,12 +9,6 @@ from tests.lab_operator import INVENTORY, STATE, bulkhead, healthy_status, on, r
 
 HOSTS = ("host1", "host2", "host3")
 CERTIFICATE = "openssl x509 -noout -in /etc/bulkhead/pki/node.crt"
-
-
-def test_pinned_releases_run():
-    assert "etcd_exposed" not in {notice["code"] for notice in healthy_status()["notices"]}
-    assert "3.5.30" in on("host1", "curl -s --cacert /etc/bulkhead/pki/ca.crt https://host1:2379/version")
-    assert on("host1", "rabbitmq-diagnostics --silent server_version") == "4.2.5"
 
 
 def test_deploy_renews_certificates_that_are_due(load):

@@ -225,7 +225,8 @@ def small_disk(host):
     on(
         host,
         f"set -e; systemctl stop {units}; cd /var/lib; mv garage saved; mkdir garage; "
-        "mount -t tmpfs -o size=$(($(du -sm saved | cut -f1) + 3072 + 50))m small garage; "
+        "reserve=$(cat /etc/bulkhead/disk-reserve); "
+        "mount -t tmpfs -o size=$(($(du -sm saved | cut -f1) + reserve + 50))m small garage; "
         f"cp -a saved/. garage; rm -r saved; systemctl start {units}",
     )
     try:

@@ -8,7 +8,6 @@ application:
   secrets: [SECRET_KEY]
   migrate: [python, -m, django, migrate, --noinput]
   health: {live: /health, ready: /health}
-  hold_reads: true  # as app.inspect sets it
   media: {volume: uploads}
   pools:
     web: {workers: 1, threads: 4}

@@ -1,5 +1,4 @@
 ---
-firewall_enabled: true
 firewall_open_ports:
   - {port: 8080-8081, group: app_servers}
   - {port: 8090, sources: [app_servers]}

@@ -9,6 +9,7 @@ application:
   health: {live: /health, ready: /health}
   media: {volume: uploads}
   pools:
-    # The timeout is for the file of 1 GB.
-    web: {kind: http, port: 8001, routes: [{path: /}], workers: 1, threads: 4, timeout_seconds: 900}
+    # The limits are for the file of 1 GiB.
+    web: {kind: http, port: 8001, routes: [{path: /}], workers: 1, threads: 4, timeout_seconds: 900,
+          max_body_megabytes: 1100}
 application_environment: {ALLOWED_HOSTS: "{{ public_hosts | join(',') }}"}

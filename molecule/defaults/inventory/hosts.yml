@@ -15,6 +15,6 @@ all:
     backups: {hosts: {host1, host2}}
     monitors: {hosts: {host2, host3}}
   vars:
-    lab_name: bulkhead-unattended
+    lab_name: bulkhead-defaults
     lab_network: 198.18.60.0/24
     lab_disk_megabytes: 10240

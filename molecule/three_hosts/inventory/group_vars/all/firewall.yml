@@ -1,2 +1,0 @@
----
-firewall_enabled: true
