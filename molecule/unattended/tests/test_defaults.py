@@ -51,12 +51,11 @@ def test_application_loads_a_ca_that_an_interrupted_converge_installed(load):
     assert not counts.failed
 
 
-def test_move_of_the_backups_is_announced(monkeypatch: pytest.MonkeyPatch):
+def test_reordering_hosts_moves_no_backup(monkeypatch: pytest.MonkeyPatch):
     use_editable_inventory(monkeypatch)
     hosts = INVENTORY / "hosts.yml"
     text = hosts.read_text().replace("    backups: {hosts: {host1, host2}}\n", "")
     hosts.write_text(
         text.replace("databases: {hosts: {host1, host2, host3}}", "databases: {hosts: {host3, host2, host1}}")
     )
-    output = " ".join(bulkhead("converge", "databases", "--dry-run").split())
-    assert "the backups move from host1, host2 to host3, host2" in output
+    assert "/etc/pgbackrest/repositories" not in bulkhead("converge", "databases", "--dry-run")

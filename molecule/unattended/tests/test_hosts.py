@@ -27,14 +27,15 @@ HOSTS = {"host1": "198.18.60.11", "host2": "198.18.60.12", "host3": "198.18.60.1
 SYMPTOM_SECONDS = 200  # by then, the alerts for a dead host's services and its address would have arrived
 MIRROR = "/var/lib/bulkhead-uploads/media"
 SNAPSHOTS = "ls /var/lib/pgbackrest/volumes/uploads/snapshots"
-# Prints the time of each read from a standby, and whether that has the row.
+# Prints the start time of each read from a standby, and whether that has the row.
 READER = """
 import os, sys, time, psycopg
 while True:
+    started = time.time()
     try:
         with psycopg.connect(os.environ["DATABASE_URL"], port=5433, connect_timeout=2) as standby:
             query = "SELECT count(*) FROM entries_row WHERE number = %s"
-            print(time.time(), standby.execute(query, [int(sys.argv[1])]).fetchone()[0], flush=True)
+            print(started, standby.execute(query, [int(sys.argv[1])]).fetchone()[0], flush=True)
     except psycopg.Error:
         pass
     time.sleep(0.2)  # the rate of the reads
@@ -147,7 +148,7 @@ def test_standby_that_missed_a_restore_serves_no_undone_row():
     wait_until(lambda: time.time() > target + 1, 10, "the target time has passed")
     write_row(live, undone)
     command = f"/usr/local/lib/bulkhead/release run python -c {shlex.quote(READER)} {undone}"
-    for host in (frozen, live):
+    for host in HOSTS:
         on(
             host,
             f"systemd-run --quiet --collect --unit=reader -p StandardOutput=truncate:/run/reads {command}",
@@ -158,6 +159,8 @@ def test_standby_that_missed_a_restore_serves_no_undone_row():
         return [(float(at) - since, int(count)) for at, count in lines if float(at) > since]
 
     wait_until(lambda: sum(count for _, count in reads(frozen, 0)) > 5, 60, "the standbys have the row")
+    # Patroni keeps its old view of the cluster until its etcd member responds, or it tries another.
+    on(frozen, "systemctl kill --signal=STOP etcd")
     run("podman", "pause", container(frozen))
     try:
         moment = time.strftime("%F %T UTC", time.gmtime(target))
@@ -167,14 +170,15 @@ def test_standby_that_missed_a_restore_serves_no_undone_row():
     finally:
         returned_at = time.time()
         run("podman", "unpause", container(frozen))
+        on(frozen, "sleep 5; systemctl kill --signal=CONT etcd")
     healthy_status()
-    results = {host: reads(host, returned_at) for host in (frozen, live)}
+    wait_until(lambda: all(reads(host, returned_at) for host in HOSTS), 60, "all hosts read again")
+    results = {host: reads(host, returned_at) for host in HOSTS}
     for host in results:
         on(host, "systemctl stop reader")
         print(
             f"\n  {host}: {len(results[host])} reads, undone rows at {[at for at, n in results[host] if n]}"
         )
-    assert all(results.values())
     assert not any(count for rows in results.values() for _, count in rows)
 
 
