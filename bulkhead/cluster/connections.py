@@ -23,6 +23,7 @@ from typing import IO, Any, TypeVar
 import paramiko
 from fabric import Connection
 
+from bulkhead.cluster import archive
 from bulkhead.cluster.ssh import (
     CONNECT_TIMEOUT_SECONDS,
     NO_SESSION,
@@ -55,6 +56,7 @@ SESSIONS = 8
 KEEPALIVE_SECONDS = 1
 RECONNECT_SECONDS = 1.0
 CHUNK_BYTES = 64 * 1024
+ARCHIVE_ATTEMPTS = 3
 
 T = TypeVar("T")
 # With a Future, a command starts at once and gets its standard input later.
@@ -86,6 +88,9 @@ class Connections:
         # For work that goes on without a dead host: only its first command waits for the timeout. Later ones
         # fail at once, until a connection in the background succeeds.
         self.fail_fast = False
+        self._archives: dict[str, str] = {}  # by host: the directory of this version's programs
+        self._uploads: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
+        self._outdated: dict[str, Host] = {}
 
     def __enter__(self) -> Connections:
         return self
@@ -210,6 +215,13 @@ class Connections:
             connected_seconds=connected_seconds,
         )
 
+    def outdated(self) -> list[Host]:
+        """The hosts that have run a program or probe, and that another version of Bulkhead has converged."""
+        # Asks those again, because a converge may have run since. A host that has died does not count.
+        hosts = list(self._outdated.values())
+        results = self.map_hosts(hosts, self._require_archive)
+        return [host for host in hosts if host.name in self._outdated and results[host.name] is None]
+
     def _failure(self, host: Host, command: str, result: Result) -> HostError:
         if "sudo:" in result.stderr and "password is required" in result.stderr:
             return HostError(
@@ -276,6 +288,58 @@ class Connections:
                 self._queue_moved.notify_all()
 
     def _exchange(
+        self,
+        host: Host,
+        full: str,
+        shown: str,
+        input: Input,
+        receive: Callable[[bytes], Any],
+        timeout_seconds: float,
+    ) -> tuple[bytes, int]:
+        """Like _execute(). If the command needs the archive and the host lacks it, uploads that first."""
+        if archive.directory() not in full:
+            return self._execute(host, full, shown, input, receive, timeout_seconds)
+        if not isinstance(input, str | bytes | Future | None):
+            self._require_archive(host)  # a stream cannot be sent twice
+        place = self._archives.get(host.name)
+        for _ in range(ARCHIVE_ATTEMPTS):
+            command = archive.guarded(full, place or archive.directory())
+            stderr, code = self._execute(host, command, shown, input, receive, timeout_seconds)
+            report = archive.Report.parse(stderr)
+            if report.is_outdated:
+                self._outdated[host.name] = host
+            else:
+                self._outdated.pop(host.name, None)
+            if report.is_in_memory:
+                place = self._archives[host.name] = archive.volatile_directory()
+            elif report.is_missing:
+                place = self._upload(host, place)
+            else:
+                return report.stderr, code
+        raise HostError(
+            host.name, f"Bulkhead's programs were uploaded, but the SSH user cannot read {place}."
+        )
+
+    def _require_archive(self, host: Host) -> None:
+        self.run(host, f"test -d {archive.directory()}", sudo=False)
+
+    def _upload(self, host: Host, lacking: str | None) -> str:
+        """Returns the archive's directory on the host. Threads that miss it together upload it once."""
+        with self._guard:
+            lock = self._uploads[host.name]
+        with lock:
+            if self._archives.get(host.name) == lacking:
+                program = archive.upload("store")
+                output = self.run(
+                    host, archive.RECEIVE, input=program, shown="upload Bulkhead's programs"
+                ).stdout
+                is_volatile = archive.volatile_directory() in output
+                self._archives[host.name] = (
+                    archive.volatile_directory() if is_volatile else archive.directory()
+                )
+            return self._archives[host.name]
+
+    def _execute(
         self,
         host: Host,
         full: str,

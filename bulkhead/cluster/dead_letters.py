@@ -13,7 +13,7 @@ from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.logins import logins_of, operator_logins
 from bulkhead.errors import FailedError, HostError, RefusedError
 
-PROBE = Probe("dead_letters", "python3 -I -")
+PROBE = Probe("dead_letters")
 BASE_SECONDS = 120
 SLOWEST_MESSAGES_PER_SECOND = 20
 CAUSES = {

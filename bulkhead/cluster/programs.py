@@ -1,4 +1,6 @@
-"""Runs the programs of bulkhead/node on a host: those that roles install, and probes.
+"""Runs the programs of bulkhead/node on a host: those with a launcher, and probes.
+
+Both run from this version's archive, whichever version the host has installed (ADR 54).
 
 The first argument of every call is the runner: `Connections` to read, `Actions` to change a host under the
 lock. Arguments are quoted for the shell.
@@ -13,15 +15,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from bulkhead.cluster import archive
 from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Result
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
-from bulkhead.node import probes
 from bulkhead.node.errors import BUSY
+from bulkhead.node.versions import LAUNCHERS
 
-DIRECTORY = "/usr/local/lib/bulkhead"
-AS_POSTGRES = "cd / && runuser -u postgres -- python3 -"
-NOT_INSTALLED = 127  # the shell's exit code for an unknown command
+AS_POSTGRES = "cd / && runuser -u postgres --"
 POLL_SECONDS = 1.0
 
 
@@ -32,17 +33,21 @@ class Runner(Protocol):
 
 
 class Program(str):
-    """The path of an installed program, given its name."""
+    """The path of a launcher, given its name. Hints show this path; operations run command()."""
 
     def __new__(cls, name: str) -> Program:
-        return super().__new__(cls, posixpath.join(DIRECTORY, name))
+        return super().__new__(cls, posixpath.join(LAUNCHERS, name))
 
     def of(self, suffix: str) -> Program:
         """The launcher that works for the application with this suffix."""
         return Program(self + suffix)
 
+    def argv(self, *arguments: object) -> list[str]:
+        """Exits with 127 on a host without the launcher."""
+        return [*archive.interpreter(), self, *map(str, arguments)]
+
     def command(self, *arguments: object) -> str:
-        return shlex.join([self, *map(str, arguments)])
+        return shlex.join(self.argv(*arguments))
 
     def run(
         self,
@@ -74,17 +79,14 @@ class Program(str):
 
 @dataclass(frozen=True)
 class Probe:
-    """A program of bulkhead/node/probes, which `interpreter` reads from standard input."""
+    """A program of bulkhead/node/probes. It reads JSON from standard input."""
 
     name: str
-    interpreter: str = "python3 -"
-
-    @property
-    def source(self) -> str:
-        return probes.source(self.name)
+    prefix: str = ""  # shell text, such as AS_POSTGRES
 
     def command(self, *arguments: object) -> str:
-        return " ".join([self.interpreter, *(shlex.quote(str(argument)) for argument in arguments)])
+        argv = [*archive.interpreter(), self.name, *map(str, arguments)]
+        return f"{self.prefix} {shlex.join(argv)}".lstrip()
 
     def run(
         self,
@@ -95,9 +97,9 @@ class Probe:
         seconds: float,
         check: bool = True,
     ) -> Result:
-        """`secrets` go to the probe's main() with its source, so they appear on no command line."""
-        source = self.source if secrets is None else probes.with_secrets(self.name, secrets)
-        return runner.run(host, self.command(*arguments), input=source, timeout_seconds=seconds, check=check)
+        """`secrets` reach the probe's main() on standard input, so they appear on no command line."""
+        request = json.dumps(dict(secrets or {}))
+        return runner.run(host, self.command(*arguments), input=request, timeout_seconds=seconds, check=check)
 
     def json(self, runner: Runner, host: Host, *arguments: object, seconds: float) -> Any:
         return json.loads(self.run(runner, host, *arguments, seconds=seconds).stdout)

@@ -119,7 +119,7 @@ class Traffic:
             self._connections.run(
                 host,
                 probe.command(json.dumps(query)),
-                input=probe.source,
+                input="{}",
                 shown="read HAProxy's log in the journal",
                 timeout_seconds=READ_SECONDS,
             ).stdout

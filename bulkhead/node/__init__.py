@@ -1,5 +1,5 @@
 """Programs that run on hosts. They use only Python's standard library: the rest of Bulkhead is not installed
 there.
 
-Role tasks install them with the filter `node_programs` (plugins/filter/node_programs.py).
+They reach a host as one archive (cluster/archive.py). Roles install it with the filter `node_programs`.
 """

@@ -18,7 +18,6 @@ LIMIT_SECONDS = 2.5  # for screens
 LIMIT = SimpleNamespace(seconds=LIMIT_SECONDS)  # an operation that acts on the result raises it
 PKI = "/etc/bulkhead/pki/"
 TLS_LOCK = threading.Lock()  # so that parts share one context
-IMPORT_LOCK = threading.Lock()  # the loader of probes/__init__.py is not thread-safe
 
 
 class LoginError(RuntimeError):

@@ -6,7 +6,6 @@ Any fact may be missing, because this also runs while parts of the cluster are d
 from __future__ import annotations
 
 import json
-import shlex
 import threading
 import time
 from collections.abc import Collection, Mapping, Sequence
@@ -20,11 +19,11 @@ from bulkhead.cluster import (
     disks,
 )
 from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.programs import Probe
 from bulkhead.config import fence
 from bulkhead.config.inventory import Host, Inventory, VirtualAddress
 from bulkhead.config.tiers import TIERS, tiers_of
 from bulkhead.errors import CommandError, Error, LateError, SettingsError, TimedOutError, UnreachableError
-from bulkhead.node import probes
 from bulkhead.status import outside
 from bulkhead.status.host_facts import Facts, HostFacts
 from bulkhead.status.outside import Answer
@@ -233,7 +232,7 @@ def _request_for(inventory: Inventory, host: Host) -> Request:
 
 
 def _part_names(request: Request) -> list[str]:
-    firewall = ["firewall"] if request.host.variables.get("firewall_enabled") is True else []
+    firewall = ["firewall"] if request.host.has_firewall else []
     return [*EVERYWHERE, *(part.__name__ for part in request.parts), *firewall]
 
 
@@ -268,11 +267,11 @@ def _probe(
     first, *others = requests
     host = first.host
     settings = {**first.settings, **options, "additional": [request.settings for request in others]}
-    command = f"python3 -IS - {shlex.quote(json.dumps(settings))}"
-    functions = dict.fromkeys(part for request in requests for part in request.parts)
-    program = probes.with_secrets("node", first.secrets, functions=functions)
+    modules = {part.__name__: part.__module__ for request in requests for part in request.parts}
+    secrets = {"secrets": first.secrets, "modules": modules}
     try:
-        report = json.loads(connections.run(host, command, input=program, timeout_seconds=seconds).stdout)
+        result = Probe("node").run(connections, host, json.dumps(settings), secrets=secrets, seconds=seconds)
+        report = json.loads(result.stdout)
         return [
             parse_node(host.name, raw, request.inventory.suffix)
             for request, raw in zip(requests, [report, *report.get("additional", ())], strict=True)

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
-from bulkhead import __version__
 from bulkhead.cluster import (
+    archive,
     backups,
     busy,
     cloud_targets,
@@ -143,7 +142,7 @@ class HostFacts:
     busy: Mapping[str, busy.Busy] = field(default_factory=dict)  # pools with queued requests
     cloud: Mapping[str, Seen] = field(default_factory=dict)  # by the address's name
     certificates: Mapping[str, str] = field(default_factory=dict)  # PEM text by file name
-    version: str | None = None  # of the Bulkhead that converged the host
+    version: str | None = None  # the digest of its installed programs
     fence: Fence | None = None  # its record of fenced hosts
     has_data: bool | None = None  # of PostgreSQL or etcd
     fenced: FencedHost | None = None  # then it counts as unreachable, whatever it reports
@@ -165,14 +164,8 @@ class HostFacts:
 
     @property
     def outdated(self) -> bool:
-        """Whether an older version converged the host, so that it may lack services of this one."""
-        return self.version is not None and _ordered(self.version) < _ordered(__version__)
-
-
-def _ordered(version: str) -> tuple[list[int], bool]:
-    """Sorts versions. A development version comes before its release."""
-    release, development, _ = version.partition(".dev")
-    return [int(number) for number in re.findall(r"\d+", release)], not development
+        """Whether another version converged the host, so that it may lack services of this one."""
+        return self.version not in (None, archive.digest())
 
 
 @dataclass(frozen=True)

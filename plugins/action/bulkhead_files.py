@@ -14,6 +14,7 @@ An entry:
     template    template to render; `vars` are for this template only
     source      file of the role to copy
     content     the text
+    programs    true: install the archive of bulkhead/node first; the filter `node_programs` gives this entry
     owner, group  default: root
     mode        required, as text
     validate    command that checks the new file (%s is its path) before it is used; not in a dry run
@@ -22,7 +23,6 @@ An entry:
     keep        true: do not change an existing file
     secret      true: show the content in no diff and no log
     when        false: skip this entry
-    once        true: skip this entry if an earlier task of this run has written it on this host
     notify      handlers to notify if this entry changes; the task's own `notify` is for any change
 
 `changed_paths` in the result lists the changed paths. In a play that ends with `bulkhead_checkpoint`, a path
@@ -42,14 +42,13 @@ from ansible.plugins.action import ActionBase
 from ansible.template import trust_as_template
 
 from bulkhead import FORMAT
-from bulkhead.cluster import recording
+from bulkhead.cluster import archive, recording
 from bulkhead.cluster.recording import UNCOVERED, Check
 from bulkhead.config.places import FILES
-from bulkhead.node.probes import NODE
-from bulkhead.node.probes.converged import UNAPPLIED, digest
+from bulkhead.node.probes.converged import UNAPPLIED, digest, result_of
 
-KINDS = ("directory", "absent", "template", "source", "content")
-CONTROLLER_FIELDS = ("vars", "when", "once", "notify")
+KINDS = ("directory", "absent", "template", "source", "content", "programs")
+CONTROLLER_FIELDS = ("vars", "when", "notify")
 MODULE_FIELDS = ("path", "owner", "group", "mode", "validate", "block", "without", "keep")
 NAMES = {*KINDS, *CONTROLLER_FIELDS, *MODULE_FIELDS, "secret"}
 
@@ -62,13 +61,14 @@ class ActionModule(ActionBase):
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         result: dict[str, Any] = super().run(tmp, task_vars)
         entries = [entry for entry in _entries(self._task.args.get("files")) if entry.get("when", True)]
-        record = self._record(task_vars or {})
-        written = set(record.read_text().splitlines() if record.exists() else ())
-        skipped = [entry for entry in entries if entry.get("once") and entry["path"] in written]
-        entries = [entry for entry in entries if not (entry.get("once") and entry["path"] in written)]
+        programs = [entry["path"] for entry in entries if entry.get("programs")][:1]
+        entries = [entry for entry in entries if not entry.get("programs")]
         files = [self._file(entry, task_vars or {}) for entry in entries]
         if task_vars and recording.directory():
-            checks = [*map(_check, [*files, *(self._file(entry, task_vars) for entry in skipped)])]
+            checks = [*map(_check, files)]
+            checks += [
+                Check("output of", archive.verification(), result_of(0, archive.digest())) for _ in programs
+            ]
             checks += [Check(UNCOVERED, entry["path"]) for entry in entries if _is_from_project(entry)]
             recording.add(task_vars["ansible_play_name"], task_vars["inventory_hostname"], checks)
         # Ansible would log the files' contents on the host, and recognizes no secret of several lines there.
@@ -77,12 +77,17 @@ class ActionModule(ActionBase):
         run = Path(constants.DEFAULT_LOCAL_TMP)  # its name is unique
         if self._has_checkpoint():
             arguments["marks"] = {"directory": str(UNAPPLIED), "run": run.name}
+        is_installing = bool(programs) and self._install_programs(variables)
         result.update(self._execute_module("node_files", module_args=arguments, task_vars=variables))
         if "marks" in arguments and result.get("changed") and not self._task.check_mode:
             recording.marks_flag(run, variables["inventory_hostname"]).touch()
-        once = {entry["path"] for entry in entries if entry.get("once")}
-        if once and not result.get("failed"):
-            record.write_text("\n".join(written | once))
+        if is_installing and not result.get("failed"):
+            result.update(changed=True, changed_paths=[*programs, *result.get("changed_paths", ())])
+            if self._task.diff:
+                result["diff"] = [
+                    {"prepared": f"{programs[0]}: version {archive.digest()}\n"},
+                    *result.get("diff", ()),
+                ]
         # Ansible notifies the task's handlers after the task, so those of changed entries are added here.
         changed = set(result.get("changed_paths", ()))
         handlers = [
@@ -97,10 +102,32 @@ class ActionModule(ActionBase):
         last = (task for block in self._task.get_play().post_tasks for task in block.get_tasks())
         return not self._task.delegate_to and any(task.action == "bulkhead_checkpoint" for task in last)
 
-    def _record(self, task_vars: Mapping[str, Any]) -> Path:
-        """The file with the paths that were written `once`. Ansible removes it at the end of the run."""
+    def _install_programs(self, task_vars: Mapping[str, Any]) -> bool:
+        """Returns whether the host lacked this version. A dry run only stores it, for the roles' probes."""
         host = self._task.delegate_to or task_vars.get("inventory_hostname")
-        return Path(constants.DEFAULT_LOCAL_TMP) / f"bulkhead-once-{quote(str(host), safe='')}"
+        # Ansible removes this directory at the end of the run.
+        done = Path(constants.DEFAULT_LOCAL_TMP) / f"bulkhead-programs-{quote(str(host), safe='')}"
+        if done.exists():
+            return False
+        is_missing = (
+            archive.digest() not in self._low_level_execute_command(archive.verification())["stdout"].split()
+        )
+        if is_missing:
+            # Refuses a host with data of a newer Bulkhead, before its programs change.
+            allowed = self._execute_module(
+                "node_files", module_args={"files": [], "format": FORMAT}, task_vars=task_vars
+            )
+            if allowed.get("failed"):
+                raise AnsibleActionFail(allowed["msg"])
+            program = archive.upload("store" if self._task.check_mode else "install")
+            upload = self._low_level_execute_command(archive.RECEIVE, in_data=program.encode())
+            if upload["rc"]:
+                reason = (upload["stderr"] or upload["stdout"]).strip()[-500:]
+                raise AnsibleActionFail(
+                    f"Cannot install Bulkhead's programs in {archive.directory()}: {reason}"
+                )
+        done.touch()
+        return is_missing
 
     def _file(self, entry: Mapping[str, Any], task_vars: Mapping[str, Any]) -> dict[str, Any]:
         """The entry for the module: with its content, and without the fields for the controller."""
@@ -161,7 +188,7 @@ def _check(file: Mapping[str, Any]) -> Check:
 def _is_from_project(entry: Mapping[str, Any]) -> bool:
     """Whether the entry reads one of the operator's files, which may use any variable or other file."""
     name = Path(entry.get("template") or entry.get("source") or "")
-    own = (FILES / "roles", FILES / "templates", NODE)
+    own = (FILES / "roles", FILES / "templates")
     return name.is_absolute() and not any(name.resolve().is_relative_to(directory) for directory in own)
 
 
@@ -187,14 +214,14 @@ def _validate(entry: Any) -> None:
     unknown = sorted(set(entry) - NAMES)
     if unknown:
         raise AnsibleActionFail(f"{path}: unknown fields {', '.join(unknown)}; see bulkhead_files.py")
-    for name in ("directory", "absent", "keep", "secret", "when", "once"):
+    for name in ("directory", "absent", "keep", "secret", "when", "programs"):
         if not isinstance(entry.get(name, False), bool):
             raise AnsibleActionFail(f"{path}: {name} must be true or false, not {entry[name]!r}")
     kinds = [name for name in KINDS if entry.get(name, False) is not False]
     if len(kinds) != 1:
         given = " and ".join(kinds) or "none"
         raise AnsibleActionFail(f"{path}: set one of {', '.join(KINDS)}, not {given}")
-    if kinds != ["absent"] and not isinstance(entry.get("mode"), str):
+    if kinds not in (["absent"], ["programs"]) and not isinstance(entry.get("mode"), str):
         raise AnsibleActionFail(f'{path}: mode is required, as text: "0644"')
 
 

@@ -7,13 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.config.capacity.ceiling import Limits
-from bulkhead.node import probes
-from bulkhead.node.application.memory_use import ALL, DROP_IN, PIN, PINS, UNITS, memory_use, slice_of
-
-
-def memory_probe(_value: object) -> str:
-    """A program that prints a host's memory use. In a dry run, the host may not have it installed."""
-    return f"{probes.importing(memory_use)}\nimport json\nprint(json.dumps(memory_use()))"
+from bulkhead.node.application.memory_use import ALL, DROP_IN, PIN, PINS, UNITS, slice_of
 
 
 def memory_plan(limits: Limits, application: str, observed: Mapping[str, Any]) -> dict[str, list[Any]]:
@@ -74,4 +68,4 @@ def _file(path: Path, section: str, **settings: str) -> dict[str, Any]:
 
 class FilterModule:
     def filters(self) -> dict[str, Any]:
-        return {"memory_plan": memory_plan, "memory_probe": memory_probe}
+        return {"memory_plan": memory_plan}

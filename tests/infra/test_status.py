@@ -1,7 +1,6 @@
 """Compares `bulkhead status` on a healthy cluster with the cluster's own state. Changes nothing."""
 
 import json
-import shlex
 import subprocess
 from collections.abc import Callable
 from typing import Any
@@ -9,8 +8,8 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.programs import Probe
 from bulkhead.config.inventory import Host, Inventory, VirtualAddress
-from bulkhead.node import probes
 from bulkhead.status.facts import parse_node, probe_hosts
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.tiers.app_servers.tier import LOGINS
@@ -86,9 +85,10 @@ def test_one_release_runs_everywhere(status: dict[str, Any], inventory: Inventor
 def logins(connections: Connections, host: Host, environment_file: str) -> HostFacts:
     """The host's report on the application's logins, using the settings in this file."""
     settings = {"parts": list(LOGINS.values()), "environment_file": environment_file, "limit_seconds": 10}
-    program = probes.with_secrets("node", {}, functions=[tier.login for tier in CATALOG if tier.login])
-    command = f"python3 - {shlex.quote(json.dumps(settings))}"
-    return parse_node(host.name, json.loads(connections.run(host, command, input=program).stdout))
+    modules = {tier.login.__name__: tier.login.__module__ for tier in CATALOG if tier.login}
+    request = {"secrets": {}, "modules": modules}
+    result = Probe("node").run(connections, host, json.dumps(settings), secrets=request, seconds=60)
+    return parse_node(host.name, json.loads(result.stdout))
 
 
 def test_wrong_passwords_are_reported_as_refused_logins(inventory: Inventory) -> None:

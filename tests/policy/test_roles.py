@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from bulkhead import FORMAT, __version__
+from bulkhead import FORMAT
 
 ROOT = Path(__file__).resolve().parents[2]
 ROLES = sorted(path for path in (ROOT / "roles").iterdir() if path.is_dir())
@@ -125,4 +125,3 @@ def walk(tasks: list[dict[str, Any]]) -> list[dict[str, Any]]:
 def test_hosts_are_marked_with_the_format_of_their_data() -> None:
     variables = yaml.safe_load((ROOT / "roles/base/vars/main.yml").read_text())
     assert variables["__base_format"].startswith(f"{{{{ {FORMAT} if ")  # only with several applications
-    assert variables["__base_version"] == __version__

@@ -8,6 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from bulkhead.cluster.connections import Connections
+from bulkhead.errors import UnreachableError
 from tests.scenario import wait_until
 
 FILES = Path(__file__).parent
@@ -39,12 +41,33 @@ def kill(pids):
             os.kill(pid, signal.SIGKILL)
 
 
+class StandInConnections(Connections):
+    """Reaches the hosts in $STAND_INS, where the SSH user is root."""
+
+    def __init__(self):
+        super().__init__()
+        self.sent = []  # the standard input of each command
+
+    def _execute(self, host, full, _shown, input, receive, timeout_seconds):
+        data = input.read() if hasattr(input, "read") else (input or "").encode()
+        self.sent.append(data)
+        command = [FILES / "ssh", host.name, full.replace("sudo -n -- ", "")]
+        result = subprocess.run(
+            command, input=data, capture_output=True, timeout=timeout_seconds, check=False
+        )
+        if result.returncode == 255:
+            raise UnreachableError(host.name, result.stderr.decode())
+        receive(result.stdout)
+        return result.stderr, result.returncode
+
+
 class StandIns:
     def __init__(self, directory):
         self.directory = directory
         self.settings = dict.fromkeys(SERVICES, "first")
         for host in HOSTS:
-            (directory / host / "lib/bulkhead").mkdir(parents=True)
+            for name in ("lib/bulkhead", "local", "run"):
+                (directory / host / name).mkdir(parents=True)
             self.file(host, "").mkdir()
             self.file(host, "privileges").write_text("LOGIN\n")
             self.file(host, "pause").write_text(PAUSE)

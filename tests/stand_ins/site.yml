@@ -11,6 +11,7 @@
     - name: Write the settings
       bulkhead_files:
         files:
+          - "{{ ['haproxy-marks'] | node_programs }}"
           - path: /srv/{{ service }}.conf
             content: "{{ settings }}"
             mode: "0644"

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from cluster_fakes import ADDRESSES, facts
 
+from bulkhead.cluster.archive import interpreter
 from bulkhead.config.inventory import VirtualAddress
 from bulkhead.errors import Error
 from bulkhead.operations.tiers.load_balancers.balancers import Carried, HandOverState, OpenConnections
@@ -169,7 +170,7 @@ class Balancers:
             return ""
         assert host not in self.where.values(), f"{host} has an address while `{command}` runs"
         assert not self.kept.get(host), f"{host} still serves connections while `{command}` runs"
-        self.log.append(f"{host}: {command.split(' ')[0]}")
+        self.log.append(f"{host}: {command.removeprefix(' '.join(interpreter())).split()[0]}")
         return str(self.boots)
 
     def reboot(self, host: str) -> None:

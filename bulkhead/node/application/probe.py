@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 import pathlib
-import sys
 from typing import Any
 
+from bulkhead.node import launch
 from bulkhead.node.probes.busy import busy as busy
 from bulkhead.node.probing import Settings, output
 
@@ -25,5 +25,4 @@ def release(_settings: Settings) -> Any:
     program = RELEASE_PROGRAM + _settings.get("suffix", "")
     if not pathlib.Path(program).exists():
         raise RuntimeError("this host was never converged as an application server or a worker")
-    # Not -I: the program of 0.1.0 imports a module from its own directory.
-    return json.loads(output(sys.executable, "-ES", program, "list"))
+    return json.loads(output(*launch.command(program), "list"))

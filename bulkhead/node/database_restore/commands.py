@@ -35,6 +35,7 @@ from contextlib import contextmanager
 from datetime import datetime
 from typing import Any
 
+from bulkhead.node import launch
 from bulkhead.node.database_restore import bootstrap, catalog, drill, host, recovery, survivor
 from bulkhead.node.database_restore.patroni_state import forget
 from bulkhead.node.database_restore.place import (
@@ -82,7 +83,8 @@ def start(place: Place, *arguments: str) -> int:
     low_priority = [] if place.kind == CLUSTER else ["CPUWeight=20", "IOWeight=20"]
     properties = ["KillMode=mixed", "TimeoutStopSec=120", "WorkingDirectory=/", *low_priority]
     options = [f"--unit={place.unit}", f"--uid={USER}", *(f"--property={setting}" for setting in properties)]
-    subprocess.run(["systemd-run", "--quiet", "--collect", *options, PROGRAM, *arguments], check=True)
+    command = [*launch.command(PROGRAM), *arguments]
+    subprocess.run(["systemd-run", "--quiet", "--collect", *options, *command], check=True)
     return 0
 
 

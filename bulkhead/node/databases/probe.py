@@ -9,7 +9,7 @@ import pathlib
 import subprocess
 from typing import Any
 
-from bulkhead.node.probing import IMPORT_LOCK, LIMIT, PKI, LoginError, Settings, ask, fetch, output
+from bulkhead.node.probing import LIMIT, PKI, LoginError, Settings, ask, fetch, output
 
 LEDGER = "/bulkhead/ledger/"
 LEDGER_PAGE = 100  # entries
@@ -70,8 +70,7 @@ def etcd_members(settings: Settings) -> Any:
 
 
 def etcd_session(settings: Settings) -> Any:
-    with IMPORT_LOCK:
-        from bulkhead.node.etcd_gateway import Gateway
+    from bulkhead.node.etcd_gateway import Gateway
 
     logins = settings["secrets"].get("etcd_operator_password")
     if not logins:

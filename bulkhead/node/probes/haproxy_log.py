@@ -59,7 +59,7 @@ def line_of(entry: dict[str, Any]) -> list[Any] | None:
     ]
 
 
-def main(cursor: str, ago: float, limit: int) -> dict[str, Any]:
+def read(cursor: str, ago: float, limit: int) -> dict[str, Any]:
     if not limit:
         # Use the journal's last entry, so that there is a cursor even before the first request.
         last = next(journal("--lines=1"), {"__CURSOR": ""})
@@ -79,6 +79,6 @@ def main(cursor: str, ago: float, limit: int) -> dict[str, Any]:
     return {"cursor": cursor, "truncated": False, "lines": lines}
 
 
-if __name__ == "__main__":
-    result = main(**json.loads(sys.argv[1]))
+def main(_request: object) -> None:
+    result = read(**json.loads(sys.argv[1]))
     print(json.dumps({**result, "now": time.time()}, separators=(",", ":")))

@@ -91,5 +91,5 @@ def unreachable(peers: list[str]) -> list[str]:
         return [peer for peer, is_open in zip(peers, results, strict=True) if not is_open]
 
 
-if __name__ == "__main__":
+def main(_request: object) -> None:
     print(json.dumps(unreachable(sys.argv[1:]) if sys.argv[1:] else facts()))

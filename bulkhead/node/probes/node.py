@@ -1,11 +1,11 @@
 """Runs on every host for `bulkhead status`: reads the parts that it is asked for. It changes only its own
 records of disk usage and pending updates. Each part is the function of its name. This program has those of
-every host, and the sender imports those of the host's tiers.
+every host, and imports those of the host's tiers.
 
 The argument is JSON: {"parts": [names], "node_address": "...", "services": [units]}, and what the tiers add.
-The sender adds the call of main(), with secrets. The output is JSON: {"parts": {name: result}, "errors":
-{name: reason}, "late": {name: seconds}}, where "late" lists the errors that are only timeouts. Parts run
-concurrently and share a deadline, so a hung part does not hide the others.
+The request is {"secrets": {...}, "modules": {part: the module that has it}}. The output is JSON: {"parts":
+{name: result}, "errors": {name: reason}, "late": {name: seconds}}, where "late" lists the errors that are
+only timeouts. Parts run concurrently and share a deadline, so a hung part does not hide the others.
 
 "additional" in the argument lists the settings of other applications. Each has a deadline of its own, and its
 result in the output's "additional".
@@ -13,6 +13,7 @@ result in the output's "additional".
 
 import contextlib
 import glob
+import importlib
 import json
 import os
 import pathlib
@@ -27,6 +28,7 @@ from typing import Any
 
 from bulkhead.node.disks.budget import DISK_STATE, reserve_bytes
 from bulkhead.node.files import replace
+from bulkhead.node.launch import CONVERGED, INSTALLED
 from bulkhead.node.probing import LIMIT, PKI, Settings, output
 
 APT_SECONDS = 1.0  # the wait for a new count of updates
@@ -36,9 +38,6 @@ SAMPLE_INTERVAL_SECONDS = 600
 SAMPLES_KEPT_SECONDS = 86400
 # Only these blocks leave the host: an operator's file may also contain a key.
 CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----")
-VERSION = pathlib.Path("/var/lib/bulkhead/version")
-# Versions without that file, newest first, by another file that they wrote.
-UNRECORDED_VERSIONS = {"/var/lib/bulkhead/format": "0.2.0.dev", "/etc/sudoers.d/bulkhead-operators": "0.1.0"}
 
 
 def units(settings: Settings) -> dict[str, Any]:
@@ -67,10 +66,10 @@ def certificates(_settings: Settings) -> dict[str, str]:
 
 
 def version(_settings: Settings) -> str | None:
-    """The version of Bulkhead that last applied role base here. None: no version has."""
-    if VERSION.exists():
-        return VERSION.read_text().strip()
-    return next((version for file, version in UNRECORDED_VERSIONS.items() if os.path.exists(file)), None)
+    """The digest of the installed programs; empty without any. None: the host was never converged."""
+    if not os.path.exists(CONVERGED):
+        return None
+    return os.path.basename(os.readlink(INSTALLED)) if os.path.islink(INSTALLED) else ""
 
 
 def updates(_settings: Settings) -> dict[str, Any]:
@@ -177,7 +176,10 @@ def is_loaded() -> bool:
     return float(average) > cores or int(tasks.partition("/")[0]) > 2 * cores
 
 
-def main(secrets: dict[str, Any]) -> None:
+def main(request: dict[str, Any]) -> None:
+    for name, module in request["modules"].items():
+        globals()[name] = getattr(importlib.import_module(module), name)
+    secrets = request["secrets"]
     settings = {**json.loads(sys.argv[1]), "secrets": secrets}
     LIMIT.seconds = settings.get("limit_seconds", LIMIT.seconds)
     if "loaded_limit_seconds" in settings and is_loaded():

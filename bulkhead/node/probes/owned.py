@@ -45,7 +45,7 @@ def owned(control: socket.socket) -> list[str]:
     return sorted(addresses)
 
 
-def main() -> None:
+def main(_request: object) -> None:
     deadline = time.monotonic() + float(sys.argv[1])
     before: list[str] = []
     printed_at = 0.0
@@ -64,6 +64,3 @@ def main() -> None:
             due = max(due + POLL_SECONDS, at)
             if listener.poll(1000 * (due - at)):
                 sys.exit("The reader has disconnected.")
-
-
-main()

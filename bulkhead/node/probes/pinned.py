@@ -50,6 +50,7 @@ def ask(order: dict[str, Any], port: int, path: str) -> list[Any]:
     return [port, path, result[0], round((time.monotonic() - started) * 1000), result[1], text, result[2]]
 
 
-given = json.loads(sys.argv[1])
-deadline = time.monotonic() + given.get("seconds", float("inf"))
-print(json.dumps([ask(given, port, path) for port, path in given["asks"] if time.monotonic() < deadline]))
+def main(_request: object) -> None:
+    given = json.loads(sys.argv[1])
+    deadline = time.monotonic() + given.get("seconds", float("inf"))
+    print(json.dumps([ask(given, port, path) for port, path in given["asks"] if time.monotonic() < deadline]))

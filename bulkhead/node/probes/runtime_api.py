@@ -7,7 +7,9 @@ from bulkhead.node.load_balancers.haproxy_socket import ADMIN_SOCKET, ask
 
 TIMEOUT_SECONDS = 5
 
-try:
-    print(json.dumps([ask(ADMIN_SOCKET, command, TIMEOUT_SECONDS) for command in sys.argv[1:]]))
-except OSError as error:
-    sys.exit(str(error))
+
+def main(_request: object) -> None:
+    try:
+        print(json.dumps([ask(ADMIN_SOCKET, command, TIMEOUT_SECONDS) for command in sys.argv[1:]]))
+    except OSError as error:
+        sys.exit(str(error))

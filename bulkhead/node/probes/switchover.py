@@ -95,6 +95,6 @@ def switch(candidate: str, seconds: float) -> str:
     return ""
 
 
-if __name__ == "__main__":
+def main(_request: object) -> None:
     print(switch(sys.argv[1], float(sys.argv[2])), flush=True)
     os._exit(0)  # clients would wait for the interpreter's cleanup

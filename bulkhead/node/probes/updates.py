@@ -5,6 +5,7 @@ from dataclasses import asdict
 
 from bulkhead.node.updates import is_restartable, outdated_units, pending, reboot_reasons
 
-if __name__ == "__main__":
+
+def main(_request: object) -> None:
     units = list(filter(is_restartable, outdated_units()))
     print(json.dumps({"packages": [*map(asdict, pending())], "reboot": reboot_reasons(), "units": units}))

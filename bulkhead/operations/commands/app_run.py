@@ -24,7 +24,7 @@ def operate(command: str, name: str | None = None, *, select: Select | None = No
         ) from None
     with cluster(select) as (inventory, connections):
         host = _host(inventory, connections, name)
-    return session(host, f"sudo {PROGRAM.of(host.suffix).command('run', *arguments)}")
+    return session(host, f"sudo {PROGRAM.of(host.suffix)} run {shlex.join(arguments)}")
 
 
 def _host(inventory: Inventory, connections: Connections, name: str | None) -> Host:

@@ -33,7 +33,6 @@ from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases import stored
 from bulkhead.operations.tiers.databases.restore import clients, history
 from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
-from bulkhead.operations.tiers.databases.restore.update import update_restore_programs
 from bulkhead.operations.tiers.load_balancers import move
 from bulkhead.status import facts
 from bulkhead.status.tiers.databases.backups import KEY, has_place
@@ -170,7 +169,6 @@ class Recovery:
                 hint=f"If the other database hosts are permanently lost: bulkhead db.promote {with_data[0]}\n"
                 "  If the data is damaged: bulkhead db.restore --to latest",
             )
-        update_restore_programs(self._operation, databases, with_data)
         return not databases.member(primary).foreign
 
     def _prepare(self) -> bool:

@@ -12,14 +12,12 @@ from pathlib import Path
 from bulkhead.cluster.bucket import SourceBucket
 from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.programs import last_line
+from bulkhead.cluster.programs import Probe, last_line
 from bulkhead.cluster.volume_backups import stored_volume
 from bulkhead.config.filers import path_of
 from bulkhead.config.inventory import Host
 from bulkhead.config.uploads import GROUP
 from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
-from bulkhead.node import probes
-from bulkhead.node.disks.budget import room_bytes
 from bulkhead.node.object_stores.garage_member import IMPORTED
 from bulkhead.operations.releases.manifest import PROGRAM as RELEASE
 from bulkhead.operations.skeleton import playbooks
@@ -35,7 +33,7 @@ BATCH_BYTES, BATCH_FILES = 256 * 10**6, 1000
 ARCHIVE, STAGING = "/var/lib/bulkhead/import.tar", "/var/lib/bulkhead/import"
 UNPACK = (
     f"set -e; trap 'rm -rf {ARCHIVE} {STAGING}' EXIT; rm -rf {STAGING}; mkdir -m 700 {STAGING}; "
-    f"tar --extract --no-same-owner --file {ARCHIVE} --directory {STAGING}; {MEMBER}{{}} import {STAGING}"
+    f"tar --extract --no-same-owner --file {ARCHIVE} --directory {STAGING}"
 )
 # Whether the live release would use the object store. It connects to nothing.
 TRY_STORAGE = (
@@ -168,7 +166,10 @@ def _send(
                 connections.put(host, Path(file.name), ARCHIVE, mode=0o600, timeout_seconds=COPY_SECONDS)
             if (
                 result := actions.run(
-                    host, UNPACK.format(host.suffix), timeout_seconds=COPY_SECONDS, check=False
+                    host,
+                    f"{UNPACK}; {MEMBER.of(host.suffix).command('import', STAGING)}",
+                    timeout_seconds=COPY_SECONDS,
+                    check=False,
                 )
             ).code:
                 raise FailedError(
@@ -179,14 +180,13 @@ def _send(
 
 
 def _require_space(operation: Operation, connections: Connections, member: Host, size: int) -> None:
-    """With a disk budget. An interrupted import may have stored some of the files already."""
+    """An interrupted import may have stored some of the files already."""
     hosts = operation.inventory.hosts(GROUP)
-    if not member.variables.get("base_disk_budget"):
-        return
     stored = int(MEMBER.of(member.suffix).run(connections, member, "size").stdout.split()[1])
     needed = 2 * (size - stored) * min(len(hosts), _COPIES) // len(hosts)
-    program = probes.importing(room_bytes) + "\nprint(room_bytes('/var/lib/garage'))"
-    rooms = connections.map_hosts(hosts, lambda host: connections.run(host, "python3 -IS -", input=program))
+    rooms = connections.map_hosts(
+        hosts, lambda host: Probe("room").run(connections, host, "/var/lib/garage", seconds=60)
+    )
     for name, room in rooms.items():
         if not isinstance(room, Error) and int(room.stdout) < needed:
             raise RefusedError(

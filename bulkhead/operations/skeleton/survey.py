@@ -13,6 +13,7 @@ from bulkhead.cluster import fencing, ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.etcd import Etcd
 from bulkhead.cluster.history import JOINED, RETIRED, Entry
+from bulkhead.cluster.programs import Probe
 from bulkhead.cluster.ssh_settings import route_to
 from bulkhead.config.inventory import Host, Inventory, store_of
 from bulkhead.errors import Error, FailedError, SettingsError
@@ -21,20 +22,7 @@ from bulkhead.status.host_facts import EtcdMember, HostFacts
 
 # Exists from before a host's first converge until it serves, so that a second run can resume.
 JOINING_FILE = "/var/lib/bulkhead/joining"
-INSPECT = f"""\
-import glob, json, os, re
-block = re.search(r"# BEGIN the cluster's hosts.*?\\n(.*?)# END", open("/etc/hosts").read(), re.DOTALL)
-data = {{
-    "databases": ["/var/lib/etcd/default/member", "/var/lib/postgresql/*/*/PG_VERSION"],
-    "brokers": ["/var/lib/rabbitmq/mnesia/rabbit@*"],
-}}
-print(json.dumps({{
-    "converged": any(map(os.path.exists, ["/etc/sudoers.d/bulkhead-operators", "/etc/bulkhead/pki"])),
-    "joining": os.path.exists("{JOINING_FILE}"),
-    "data": [group for group, patterns in data.items() if any(map(glob.glob, patterns))],
-    "addresses": {{line.split()[1]: line.split()[0] for line in block[1].splitlines()}} if block else {{}},
-}}))
-"""
+PROBE = Probe("membership")
 INSPECT_SECONDS = 30.0
 CONNECT_SECONDS = 3
 
@@ -135,7 +123,7 @@ def _ledger(inventory: Inventory, connections: Connections) -> list[Entry]:
 def _machines(inventory: Inventory, connections: Connections) -> tuple[dict[str, Machine], dict[str, str]]:
     results = connections.map_hosts(
         inventory.everyone.values(),
-        lambda host: connections.run(host, "python3 -", input=INSPECT, timeout_seconds=INSPECT_SECONDS),
+        lambda host: PROBE.run(connections, host, JOINING_FILE, seconds=INSPECT_SECONDS),
     )
     fence = fencing.current(inventory, connections)
     machines: dict[str, Machine] = {}

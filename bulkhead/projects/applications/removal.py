@@ -83,7 +83,8 @@ def _require_stopped(inventory: Inventory, connections: Connections, name: str) 
     if name in inventory.application_names:
         raise refusal
     # HAProxy could not start without a map that its configuration names.
-    command = f"grep -ls maintenance-{name}[.]map /etc/haproxy/haproxy.cfg; {PROGRAM} {name} stop --dry-run"
+    stop = PROGRAM.command(name, "stop", "--dry-run")
+    command = f"grep -ls maintenance-{name}[.]map /etc/haproxy/haproxy.cfg; {stop}"
     results = connections.map_hosts(inventory.everyone.values(), lambda host: connections.run(host, command))
     if any(
         result.stdout for result in answers_of(results, doing=f"Checking that {name} is stopped").values()

@@ -7,12 +7,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.programs import NOT_INSTALLED, Probe
+from bulkhead.cluster.programs import Probe
 from bulkhead.cluster.ssh_settings import route_to, ssh_command
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import CommandError, Error, HostError, RefusedError
+from bulkhead.node.launch import NOT_FOUND
 from bulkhead.projects.layout import groups_for, needed_memory
 
 PROBE = Probe("new_host")
@@ -83,7 +84,7 @@ def _read(host: Host, connections: Connections) -> Facts:
     try:
         return Facts(**PROBE.json(connections, host, seconds=PROBE_SECONDS))
     except CommandError as error:
-        if error.code != NOT_INSTALLED and "FileNotFoundError" not in error.output:
+        if error.code != NOT_FOUND and "FileNotFoundError" not in error.output:
             raise
         raise HostError(
             host.name, "it lacks sudo, python3 or iproute2.", hint="Install them as root, with apt-get."

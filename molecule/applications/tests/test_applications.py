@@ -175,7 +175,7 @@ def test_maintenance_mode_closes_one_site():
 def test_drain_ends_the_steering_of_its_application():
     marks = "/usr/local/lib/bulkhead/haproxy-marks"
     read = (
-        "cd /usr/local/lib/bulkhead/python && python3 -Bc "
+        "cd /usr/local/lib/bulkhead/installed && python3 -Bc "
         "'from bulkhead.node.load_balancers.haproxy_socket import *; "
         'print(ask(ADMIN_SOCKET, "get var proc.preferred_until.blog"))\''
     )

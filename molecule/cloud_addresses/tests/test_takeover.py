@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
+from bulkhead.cluster import archive
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import VirtualAddress
-from bulkhead.node import probes
 from bulkhead.operations.commands.drills import picture
 from bulkhead.operations.commands.drills.load import NEW, Sample
 from bulkhead.operations.commands.drills.recording import PacketPath, Recording, gaps
@@ -125,7 +125,9 @@ class Watched:
         self.stop = threading.Event()
         self.readers = [
             subprocess.Popen(
-                inside(node, "python3", "-", "600"), stdin=subprocess.PIPE, stdout=subprocess.PIPE
+                inside(node, *archive.interpreter(), "owned", "600"),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
             )
             for node in BALANCERS
         ]
@@ -160,7 +162,7 @@ class Watched:
         process, reader = self.readers[number], None
         assert process.stdin
         assert process.stdout
-        process.stdin.write(probes.source("owned").encode())
+        process.stdin.write(b"{}")
         process.stdin.close()
         reader = ClaimReader(BALANCERS[number], {vip.address for vip in ADDRESSES}, self.claims)
         for line in process.stdout:
@@ -275,7 +277,7 @@ def test_misplaced_vip_is_reassigned() -> None:
         "[cloud.take(CloudAddress.of(each)) for each in settings['addresses']]"
     )
     keys = "AWS_EC2_METADATA_DISABLED=true AWS_ACCESS_KEY_ID=lab AWS_SECRET_ACCESS_KEY=lab"
-    on("lb2", f'{keys} PYTHONPATH=/usr/local/lib/bulkhead/python python3 -c "{program}"')
+    on("lb2", f'{keys} PYTHONPATH=/usr/local/lib/bulkhead/installed python3 -c "{program}"')
     until(lambda: on("vpc", "cat /run/vpc/paths")[before:].count("lb2") >= len(ADDRESSES), "both have moved")
     until(lambda: all_on("lb1"), "everything back on lb1", 10)
 

@@ -14,8 +14,7 @@ from typing import Any
 import pytest
 from test_import import MEMBERS, OLD, SECRETS, STATE
 
-from bulkhead.cluster.programs import AS_POSTGRES
-from bulkhead.node import probes
+from bulkhead.cluster.programs import AS_POSTGRES, Probe
 from bulkhead.node.database_import.objects import removal_statements
 from bulkhead.operations.commands.database_import.cluster import REFUSED
 from tests.scenario import only_long, wait_until
@@ -80,8 +79,8 @@ class Pair:
             "way_back": True,
             **settings,
         }
-        program = probes.with_secrets("database_import", {"request": json.dumps(request)})
-        return run(self.primary, f"sudo sh -c '{AS_POSTGRES}'", program)
+        command = Probe("database_import", AS_POSTGRES).command()
+        return run(self.primary, f"sudo sh -c '{command}'", json.dumps({"request": json.dumps(request)}))
 
     def step(self, step: str, **settings: Any) -> Any:
         result = self.attempt(step, **settings)

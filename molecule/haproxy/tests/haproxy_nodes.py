@@ -81,7 +81,7 @@ class Client:
 def admin(host: Host, command: str, socket_path: str = "/run/haproxy/admin.sock") -> str:
     """Send a command to HAProxy on a host, through the module that the host's programs use."""
     program = (
-        "import sys; sys.path.insert(0, '/usr/local/lib/bulkhead/python'); "
+        "import sys; sys.path.insert(0, '/usr/local/lib/bulkhead/installed'); "
         "from bulkhead.node.load_balancers import haproxy_socket as runtime; "
         "print(runtime.ask(*sys.argv[1:]))"
     )

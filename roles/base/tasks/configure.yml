@@ -10,9 +10,8 @@
       - path: /var/lib/bulkhead/format
         content: "{{ __base_format }}\n"
         mode: "0644"
-      - path: /var/lib/bulkhead/version
-        content: "{{ __base_version }}\n"
-        mode: "0644"
+      # On every host, because operations compare the installed version with their own.
+      - "{{ [] | node_programs }}"
       - path: "{{ __base_sudoers }}"
         template: sudoers.j2
         mode: "0440"

@@ -8,8 +8,6 @@ __base_packages:
 
 # Same as FORMAT in bulkhead/__init__.py, which explains it.
 __base_format: "{{ 2 if __base_application_commands else 1 }}"
-# Same as __version__ there. `bulkhead status` reports hosts with an older one.
-__base_version: 0.5.0
 
 # Collects all facts in one round trip. In a container, /proc/sys is read-only and CAP_SYS_TIME (bit 25) is missing.
 __base_look: |
@@ -24,7 +22,6 @@ __base_look: |
   test $(( effective >> 25 & 1 )) -eq 1 && echo own-clock
   test "$(uname -n)" = {{ inventory_hostname | quote }} && echo own-name
   test -e {{ __base_hosts_template }} && echo hosts-template
-  test -e /etc/bulkhead/disk-reserve && echo disk-budget
   grep -qs NOPASSWD {{ __base_sudoers }} && echo operators
   dpkg-query --show --showformat='${db:Status-Status} ${Package} ${Provides}\n' \
     | grep '^installed .*time-daemon' | grep -qv ' systemd-timesyncd ' && echo other-time-daemon
@@ -34,7 +31,6 @@ __base_look: |
 
 # Facts from preflight.
 __base_own_kernel_settings: "{{ 'own-kernel-settings' in __base_host.stdout_lines }}"
-__base_has_disk_budget: "{{ 'disk-budget' in __base_host.stdout_lines }}"
 __base_may_set_clock: "{{ 'own-clock' in __base_host.stdout_lines }}"
 __base_has_other_time_daemon: "{{ 'other-time-daemon' in __base_host.stdout_lines }}"
 __base_clock_is_set_up: >-

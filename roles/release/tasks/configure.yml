@@ -22,8 +22,8 @@
         template: bulkhead-catch-up.service.j2
         mode: "0644"
         notify: Restart bulkhead-catch-up
-      # One for all applications. The entries before its launcher are the package, which is listed above.
-      - "{{ {'memory-use': 'Restart bulkhead-memory'} | node_programs | last }}"
+      # One for all applications.
+      - "{{ {'memory-use': 'Restart bulkhead-memory'} | node_programs }}"
       - path: /etc/systemd/system/bulkhead-memory.service
         template: bulkhead-memory.service.j2
         mode: "0644"

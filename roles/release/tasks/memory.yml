@@ -1,8 +1,7 @@
 ---
 - name: Read the memory limits and peaks
-  ansible.builtin.command:
-    cmd: python3 -I -
-    stdin: "{{ none | memory_probe }}"
+  ansible.builtin.shell: # noqa: command-instead-of-shell
+    cmd: "{{ 'memory' | node_probe }}"
   register: __release_memory_use
   changed_when: false # read-only
   check_mode: false

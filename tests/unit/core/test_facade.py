@@ -7,6 +7,7 @@ from cluster_fakes import inventory
 
 from bulkhead.cluster.connections import Connections, Result
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.programs import Probe, Program
 from bulkhead.errors import CommandError, FailedError, RefusedError
 from bulkhead.node.errors import REFUSED
 from bulkhead.operations.commands.database_import.cluster import ImportCluster
@@ -50,8 +51,8 @@ def test_changes_are_fenced_and_reads_are_not():
     balancers.drop("lb1", "192.0.2.101")
     assert balancers.state("lb2", "public1") == "master"
     assert ssh.sent == [
-        ("lb1", "fence; /usr/local/lib/bulkhead/hand-over drop 192.0.2.101"),
-        ("lb2", "/usr/local/lib/bulkhead/keepalived-state"),
+        ("lb1", "fence; " + Program("hand-over").command("drop", "192.0.2.101")),
+        ("lb2", Program("keepalived-state").command()),
     ]
 
 
@@ -74,4 +75,6 @@ def test_failed_import_step(code, stderr, error):
     with pytest.raises(error, match="no slot") as raised:
         ImportCluster(inventory(), ssh).change(Actions(ssh, LOCK), "start")
     assert raised.type is error
-    assert ssh.sent == [("db1", "fence; cd / && runuser -u postgres -- python3 -")]
+    assert ssh.sent == [
+        ("db1", "fence; cd / && runuser -u postgres -- " + Probe("database_import").command())
+    ]

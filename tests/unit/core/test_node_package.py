@@ -1,4 +1,4 @@
-"""bulkhead/node as hosts get it: installed as a package with launchers, or sent with a probe."""
+"""bulkhead/node as hosts get it: its imports, its launchers and its probes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ from typing import Any
 import pytest
 import yaml
 
-from bulkhead.node import probes
+from bulkhead.cluster import archive
+from bulkhead.node import launch, versions
 
 ROOT = Path(__file__).resolve().parents[3]
 NODE = ROOT / "bulkhead/node"
@@ -32,55 +33,24 @@ def _plugin() -> Any:
 plugin = _plugin()
 
 
-def install(names: Any, host: Path) -> dict[str, dict[str, Any]]:
-    entries = {entry["path"]: entry for entry in plugin.node_programs(names)}
-    for path, entry in entries.items():
-        target = host / path.removeprefix("/")
-        if entry.get("directory"):
-            target.mkdir(parents=True, exist_ok=True)
-            continue
-        text = entry["content"] if "content" in entry else Path(entry["source"]).read_text()
-        target.write_text(text.replace(plugin.PROGRAMS, str(host) + plugin.PROGRAMS))
-        target.chmod(int(entry["mode"], 8))
-    return entries
-
-
-def test_a_program_runs_with_nothing_but_the_installed_package(tmp_path: Path) -> None:
-    install(["haproxy-marks"], tmp_path)
-    program = f"{tmp_path}{plugin.PROGRAMS}/haproxy-marks"
-    shown = subprocess.run([program, "--help"], capture_output=True, text=True, cwd="/", env={}, check=False)
-    assert shown.returncode == 0, shown.stderr
-    assert "return a server to service" in shown.stdout
-
-
-def test_installed_modules_import_only_installed_ones() -> None:
-    installed = {NODE / name for name in plugin.modules()}
-    seen: set[str] = set()
-    needed = {path for file in installed for _, path in probes.imported(file.read_text(), NODE, seen)}
-    assert needed - installed == set()
-
-
-def test_launcher_changes_only_with_the_modules_it_loads(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    for file in NODE.rglob("*.py"):
-        copy = tmp_path / file.relative_to(NODE)
-        copy.parent.mkdir(exist_ok=True)
-        copy.write_text(file.read_text())
-    monkeypatch.setattr(plugin, "SOURCES", tmp_path)
+def test_launcher_changes_only_with_the_modules_it_loads(monkeypatch: pytest.MonkeyPatch) -> None:
     names = ["haproxy-block", "haproxy-old-workers"]
     before = [plugin.launcher(name) for name in names]
-    with (tmp_path / "files.py").open("a") as file:  # haproxy-old-workers does not import this
-        file.write("# changed\n")
+    changed = {**archive.files(), "bulkhead/node/files.py": "# haproxy-old-workers does not import this\n"}
+    monkeypatch.setattr(archive, "files", lambda: changed)
     after = [plugin.launcher(name) for name in names]
     assert after[0] != before[0]
     assert after[1] == before[1]
 
 
-def test_only_the_launcher_notifies_handlers(tmp_path: Path) -> None:
-    entries = install({"haproxy-marks": "Restart haproxy", "haproxy-block": []}, tmp_path)
-    notify = {path: entry["notify"] for path, entry in entries.items() if entry.get("notify")}
-    assert notify == {f"{plugin.PROGRAMS}/haproxy-marks": "Restart haproxy"}
+def test_launcher_covers_lazy_imports() -> None:
+    assert "bulkhead/node/release/switch.py" in plugin.loaded("bulkhead.node.release.commands")
+
+
+def test_only_the_launcher_notifies_handlers() -> None:
+    entries = plugin.node_programs({"haproxy-marks": "Restart haproxy", "haproxy-block": []})
+    notify = {entry["path"]: entry["notify"] for entry in entries if entry.get("notify")}
+    assert notify == {f"{versions.LAUNCHERS}/haproxy-marks": "Restart haproxy"}
 
 
 def test_an_unknown_program_is_refused() -> None:
@@ -93,43 +63,24 @@ def test_the_package_needs_nothing_else_of_bulkhead() -> None:
         for node in ast.walk(ast.parse(file.read_text())):
             names = [node.module or ""] if isinstance(node, ast.ImportFrom) else []
             names += [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
-            # The digest of a launcher and the sending of probes read imports in this form.
+            # The digest of a launcher reads imports in this form.
+            is_from = isinstance(node, ast.ImportFrom)
             wrong = [
                 name
                 for name in names
-                if name.startswith("bulkhead") and not name.startswith("bulkhead.node.")
+                if name.startswith("bulkhead") and not (is_from and f"{name}.".startswith("bulkhead.node."))
             ]
             assert not wrong, f"{file}: write `from bulkhead.node.MODULE import NAME`, not {wrong}"
             assert not (isinstance(node, ast.ImportFrom) and node.level), f"{file}: relative import"
 
 
-def test_probe_includes_its_imports() -> None:
-    result = subprocess.run(
-        [sys.executable, "-I", "-S", "-"],
-        input=probes.source("runtime_api"),
-        capture_output=True,
-        text=True,
-        cwd="/",
-    )
-    assert (result.stdout, result.stderr) == ("[]\n", "")
-
-
-def test_a_probe_of_several_programs_starts_on_a_bare_host() -> None:
-    program = probes.with_secrets("node", {}, "busy", "logins")
-    result = subprocess.run(
-        [sys.executable, "-I", "-S", "-", '{"parts": []}'],
-        input=program, capture_output=True, text=True, cwd="/",
-    )  # fmt: skip
-    assert json.loads(result.stdout) == {"parts": {}, "errors": {}, "late": {}}, result.stderr
-
-
 def test_hung_part_hides_nothing_of_the_other_applications() -> None:
-    part = "def own(s): return threading.Event().wait() if s['hangs'] else s['secrets']['key']\n"
-    program = probes.with_secrets("node", {"key": "value"}).replace("\nmain({", f"\n{part}main({{")
+    part = "def own(s): return __import__('threading').Event().wait() if s['hangs'] else s['secrets']['key']"
+    request = json.dumps({"secrets": {"key": "value"}, "modules": {"own": "__main__"}})
     hung, quick = ({"parts": ["own"], "hangs": hangs} for hangs in (True, False))
     settings = {**hung, "limit_seconds": 1, "applications_at_once": 1, "additional": [hung, quick]}
-    command = [sys.executable, "-IS", "-", json.dumps(settings)]
-    report = json.loads(subprocess.check_output(command, input=program, text=True, cwd="/", timeout=60))
+    command = [sys.executable, "-c", f"{part}\n{archive.MAIN}", "node", json.dumps(settings)]
+    report = json.loads(subprocess.check_output(command, input=request, text=True, timeout=60))
     assert [(own["parts"], own["late"]) for own in (report, *report["additional"])] == [
         ({}, {"own": 1}),
         ({}, {"own": 1}),
@@ -152,8 +103,13 @@ def test_roles_name_programs_and_handlers_that_exist() -> None:
     assert named
 
 
-@pytest.mark.parametrize("name", sorted(file.stem for file in (probes.NODE / "probes").glob("[a-z]*.py")))
-def test_a_probe_is_sent_with_every_module_that_it_imports(name: str) -> None:
-    source = probes.source(name)
-    imported = set(re.findall(r"from (bulkhead\.node[\w.]*) import", source))
-    assert imported <= set(re.findall(r"_define\('([\w.]+)'", source))
+def test_every_probe_that_the_controller_names_has_a_main() -> None:
+    sources = "".join(file.read_text() for file in (ROOT / "bulkhead").rglob("*.py"))
+    for name in set(re.findall(r'\bProbe\("(\w+)"', sources)):
+        assert re.search(r"(?m)^def main\(\w+: [^=]*\) -> None", (NODE / f"probes/{name}.py").read_text()), (
+            name
+        )
+
+
+def test_probes_and_installer_agree_on_the_link() -> None:
+    assert str(versions.INSTALLED) == launch.INSTALLED

@@ -9,7 +9,7 @@ import pytest
 
 from bulkhead.cluster import programs
 from bulkhead.cluster.connections import Result
-from bulkhead.cluster.programs import NOT_INSTALLED, Probe, Program, last_line
+from bulkhead.cluster.programs import Program, last_line
 from bulkhead.node.errors import BUSY
 
 
@@ -27,7 +27,8 @@ class Shell:
 
 @pytest.fixture
 def install(tmp_path, monkeypatch):
-    monkeypatch.setattr(programs, "DIRECTORY", str(tmp_path))
+    monkeypatch.setattr(programs, "LAUNCHERS", tmp_path)
+    monkeypatch.setattr(programs.archive, "interpreter", list)
     monkeypatch.setattr(programs, "POLL_SECONDS", 0.01)
 
     def install(script):
@@ -53,18 +54,6 @@ def test_busy_program_is_retried(install):
     shell = Shell()
     assert program.run_when_idle(shell, None, input="settings", seconds=60) == Result("settings", "", 1)
     assert len(shell.commands) == 2
-
-
-def test_missing_program_has_its_exit_code(tmp_path):
-    assert Program(str(tmp_path / "missing")).run(Shell(), None, check=False).code == NOT_INSTALLED
-
-
-def test_probe_gets_secrets_on_standard_input():
-    shell = Shell()
-    probe = Probe("node", f"{sys.executable} -IS -")
-    result = probe.run(shell, None, '{"parts": []}', secrets={"password": "hunter2"}, seconds=60)
-    assert json.loads(result.stdout)["errors"] == {}
-    assert "hunter2" not in shell.commands[0]
 
 
 @pytest.mark.parametrize(("output", "line"), [("Traceback\nreason\n\n", "reason"), (" \n", "no output")])

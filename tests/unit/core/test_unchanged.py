@@ -14,7 +14,6 @@ from bulkhead.cluster.connections import map_hosts
 from bulkhead.cluster.recording import CHANGED, END_OF_PLAY, UNCOVERED, Check
 from bulkhead.config.places import FILES
 from bulkhead.errors import HostError
-from bulkhead.node.probes.converged import UNAPPLIED
 from bulkhead.operations.commands.converge.unchanged import Records, describe
 from bulkhead.preflight import play_inputs
 from bulkhead.preflight.plays import plays_of
@@ -35,11 +34,15 @@ class Cluster:
     def run(self, host, _command, *, input, **_):
         if host.name in self.dead:
             raise HostError(host.name, "it is unreachable")
-        source = input.replace("/var/lib/bulkhead/converged", str(self.directory / host.name))
-        source = source.replace(str(UNAPPLIED), str(self.directory / f"{host.name}-unapplied"))
-        return subprocess.run(
-            [sys.executable, "-I", "-"], input=source, capture_output=True, text=True, check=True
-        )
+        program = f"""\
+from bulkhead.node import launch
+from bulkhead.node.probes import converged
+converged.RECORDS = converged.Path("{self.directory / host.name}.json")
+converged.UNAPPLIED = converged.Path("{self.directory / host.name}-unapplied")
+launch.main()
+"""
+        command = [sys.executable, "-c", program, "converged"]
+        return subprocess.run(command, input=input, capture_output=True, text=True, check=True)
 
     def records(self, digest="first", **variables):
         digests = dict.fromkeys(HOSTS, digest)

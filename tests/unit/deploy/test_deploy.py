@@ -12,6 +12,7 @@ from typing import Any
 import cluster_fakes
 import pytest
 
+from bulkhead.cluster.archive import interpreter
 from bulkhead.cluster.connections import Result
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Host, Inventory
@@ -102,7 +103,7 @@ class Nodes:
         self.once: dict[str, str] = {}
 
     def run(self, host: Host, command: str, **_: Any) -> Result:
-        arguments = command.split()
+        arguments = command.removeprefix(" ".join(interpreter())).split()
         if arguments[0] == "cd":  # the files of migrations
             return Result(f"= {OLD}\n./m/migrations/0001.py\n= {ID}\n./m/migrations/0002.py\n", "", 0)
         assert arguments[0] == PROGRAM
@@ -136,6 +137,9 @@ class Nodes:
             "pools": {"web": pool},
             "releases": {release: {"sha256": SHA256} for release in self.received[host]},
         }
+
+    def outdated(self) -> list[Host]:
+        return []
 
     def put(self, host: Host, *_: Any, **__: Any) -> None:
         self.calls.append(f"{host.name} put")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import hashlib
+import json
 import shutil
 import socket
 import subprocess
@@ -19,7 +20,6 @@ from bulkhead.cluster.connections import Result, map_hosts
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import HostError, LostError
-from bulkhead.node import probes
 from bulkhead.node.release.packages import NEEDS_FULL_ARCHIVE
 from bulkhead.operations.releases.manifest import Manifest, Release
 from bulkhead.operations.releases.store import distribution
@@ -179,8 +179,8 @@ def self_signed(directory: Path) -> str:
 
 
 def run_probe(order: dict[str, Any]) -> int:
-    source = probes.with_secrets("archive", order).encode()
-    return subprocess.run([sys.executable, "-"], input=source, timeout=SECONDS, check=False).returncode
+    command = [sys.executable, "-c", "from bulkhead.node.launch import main; main()", "archive"]
+    return subprocess.run(command, input=json.dumps(order).encode(), timeout=SECONDS, check=False).returncode
 
 
 def is_free(port: int) -> bool:

@@ -69,7 +69,7 @@ def journal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Journal:
 
 def test_a_request_and_a_connection_become_short_lines(journal: Journal) -> None:
     called = journal(entry(1, REQUEST), entry(2, CONNECTION))
-    response = haproxy_log.main("c0", 0, 100)
+    response = haproxy_log.read("c0", 0, 100)
     assert response["lines"] == [
         [1_700_000_000.25, "web", "app1", 200, 33, "--"],
         [1_700_000_000.5, "ssh", "app2", -1, 4, "SD"],
@@ -80,7 +80,7 @@ def test_a_request_and_a_connection_become_short_lines(journal: Journal) -> None
 
 def test_request_without_a_response_uses_its_total_time(journal: Journal) -> None:
     journal(entry(1, {**REQUEST, "server": "<NOSRV>", "status": 503, "milliseconds_response": -1}))
-    assert haproxy_log.main("", 0, 100)["lines"] == [[1_700_000_000.25, "web", "", 503, 5000, "--"]]
+    assert haproxy_log.read("", 0, 100)["lines"] == [[1_700_000_000.25, "web", "", 503, 5000, "--"]]
 
 
 @pytest.mark.parametrize(
@@ -95,12 +95,12 @@ def test_request_without_a_response_uses_its_total_time(journal: Journal) -> Non
 )
 def test_other_log_entries_are_skipped_and_advance_the_cursor(journal: Journal, message: Any) -> None:
     journal(entry(1, message))
-    assert haproxy_log.main("", 0, 100) == {"cursor": "c1", "truncated": False, "lines": []}
+    assert haproxy_log.read("", 0, 100) == {"cursor": "c1", "truncated": False, "lines": []}
 
 
 def test_long_log_is_read_in_pages(journal: Journal) -> None:
     journal(*(entry(number, REQUEST) for number in range(1, 6)), ending="exec sleep 60")
-    response = haproxy_log.main("", 0, 3)
+    response = haproxy_log.read("", 0, 3)
     assert (len(response["lines"]), response["cursor"], response["truncated"]) == (3, "c3", True)
 
 
@@ -109,24 +109,24 @@ def test_reads_by_time_without_a_cursor_and_keeps_the_cursor_without_entries(
 ) -> None:
     called = journal()
     started = time.time()
-    assert haproxy_log.main("", 3600, 100)["cursor"] == ""
+    assert haproxy_log.read("", 3600, 100)["cursor"] == ""
     (since,) = [line for line in called.read_text().splitlines() if line.startswith("--since=@")]
     assert started - 3600 <= float(since.removeprefix("--since=@")) <= time.time() - 3600
-    assert haproxy_log.main("c7", 3600, 100)["cursor"] == "c7"
+    assert haproxy_log.read("c7", 3600, 100)["cursor"] == "c7"
 
 
 def test_initial_cursor_is_the_journals_last_entry(journal: Journal) -> None:
     called = journal(entry(9, "anything"))
-    assert haproxy_log.main("", 0, 0)["cursor"] == "c9"
+    assert haproxy_log.read("", 0, 0)["cursor"] == "c9"
     assert "--identifier=haproxy-log" not in called.read_text()
     journal()
-    assert haproxy_log.main("", 0, 0)["cursor"] == ""
+    assert haproxy_log.read("", 0, 0)["cursor"] == ""
 
 
 def test_journalctl_error_is_reported(journal: Journal) -> None:
     journal(ending="echo 'Failed to seek to cursor: Invalid argument' >&2; exit 1")
     with pytest.raises(SystemExit, match="journalctl: Failed to seek"):
-        haproxy_log.main("bad", 0, 100)
+        haproxy_log.read("bad", 0, 100)
 
 
 HERE = 5000.0  # the controller's clock
@@ -142,7 +142,7 @@ class Balancers:
     def run(self, host: Host, command: str, **_options: Any) -> Result:
         import shlex
 
-        self.calls.append((host.name, json.loads(shlex.split(command)[2])))
+        self.calls.append((host.name, json.loads(shlex.split(command)[-1])))
         response = self.responses[host.name]
         if isinstance(response, HostError):
             raise response

@@ -43,7 +43,6 @@ from bulkhead.errors import (
     SettingsError,
     UnreachableError,
 )
-from bulkhead.node import probes
 from bulkhead.operations.commands.drills import budgets, faults, page, picture, recovery
 from bulkhead.operations.commands.drills import recording as seen
 from bulkhead.operations.commands.drills.drill import Drill, target
@@ -676,9 +675,12 @@ def test_neighbour_table_maps_addresses_to_hosts() -> None:
     assert neighbours(table, {PUBLIC1, PUBLIC2}, macs) == {PUBLIC1: "lb1"}
 
 
+OWNED = [sys.executable, "-c", "from bulkhead.node.probes.owned import main; main({})", "60"]
+
+
 def test_probe_reports_the_kernels_addresses() -> None:
     with subprocess.Popen(
-        [sys.executable, "-c", probes.source("owned"), "60"],
+        OWNED,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
     ) as probe:
@@ -699,9 +701,7 @@ def test_probe_reports_the_kernels_addresses() -> None:
 
 
 def test_probe_exits_when_its_reader_closes() -> None:
-    probe = subprocess.Popen(
-        [sys.executable, "-c", probes.source("owned"), "60"], stdout=subprocess.PIPE, stderr=subprocess.PIPE
-    )
+    probe = subprocess.Popen(OWNED, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     assert probe.stdout is not None
     assert probe.stderr is not None
     with probe.stderr:

@@ -13,6 +13,7 @@ from clock_fake import Clock
 from cluster_fakes import gone, inventory, server, statistics
 
 from bulkhead.cluster.connections import Result, map_hosts
+from bulkhead.cluster.programs import Program
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import (
     CancelledError,
@@ -864,7 +865,7 @@ def test_connections_runs_only_the_cheap_query(environment: Inventory) -> None:
     ssh = FakeSsh('{"192.0.2.101": {"443": 2}}', silent="lb2")
     real = real_balancers(environment, ssh)
     assert real.connections(["lb1"]) == {"lb1": {V1: {"443": 2}}}
-    assert ssh.asked == [("lb1", "/usr/local/lib/bulkhead/hand-over connections")]
+    assert ssh.asked == [("lb1", Program("hand-over").command("connections"))]
     assert isinstance(real.connections(["lb1", "lb2"])["lb2"], UnreachableError)
 
 

@@ -90,7 +90,8 @@ def test_commands_are_quoted() -> None:
     client = haproxy.RuntimeApi(connections)
     responses = client.commands(inventory().host("lb1"), "set server a/b state drain", "show; info")
     assert responses == ["", "done"]
-    assert connections.commands == ["python3 - 'set server a/b state drain' 'show; info'"]
+    (command,) = connections.commands
+    assert command.endswith(" runtime_api 'set server a/b state drain' 'show; info'")
 
 
 def test_empty_response_is_an_error_that_names_the_host() -> None:

@@ -382,9 +382,9 @@ def test_unreachable_server_is_skipped() -> None:
     repositories, moves = real(wire).inspect(volume="a")
     assert repositories == [Repository("alice/x", "a", 5)]
     assert moves == [RepositoryMove("alice/y", "switched", "a", "b", 5)]
-    assert wire.sent[1] == (
-        "app2", "/usr/local/lib/bulkhead/release run python manage.py storage list --volume a",
-    )  # fmt: skip
+    host, command = wire.sent[1]
+    assert host == "app2"
+    assert command.endswith(" /usr/local/lib/bulkhead/release run python manage.py storage list --volume a")
 
 
 def test_move_is_not_retried_after_a_lost_connection() -> None:

@@ -86,7 +86,9 @@ def replace(
         if not operation.confirm(f"Terminate and recreate {host}? Its system disk is lost.", answer=host):
             return
         with (
-            operation.locked(connections, without=without_lock, may_go_without=True) as actions,
+            operation.locked(
+                connections, without=without_lock, may_go_without=True, exempt=[host]
+            ) as actions,
             operation.record(host=host) as record,
         ):
             if not unchecked and host in inventory.everyone:

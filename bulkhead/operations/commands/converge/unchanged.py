@@ -16,7 +16,7 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import Error
 from bulkhead.node.probes.converged import digest
 
-PROBE = Probe("converged", "python3 -I -")
+PROBE = Probe("converged")
 PROBE_SECONDS = 90
 REASON_CHARACTERS = 70
 SILENT = "no response"

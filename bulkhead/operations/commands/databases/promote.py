@@ -31,7 +31,6 @@ from bulkhead.operations.tiers.databases import stored
 from bulkhead.operations.tiers.databases.members import STATUS, require
 from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
 from bulkhead.operations.tiers.databases.restore.program import Order
-from bulkhead.operations.tiers.databases.restore.update import update_restore_programs
 from bulkhead.status import facts, host_facts
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.terminal import screen
@@ -153,7 +152,6 @@ def operate(operation: Operation, connections: Connections, host: str) -> None:
         return
     plan = make_plan(inventory, host, disks, nodes, alone=alone)
     databases = RealDatabases(inventory, connections, Actions(connections, None))
-    update_restore_programs(operation, databases, [host])
     survey = databases.survey(host)
     for line in lines(plan, survey, inventory.environment_name):
         operation.say(line)

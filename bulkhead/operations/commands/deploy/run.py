@@ -104,7 +104,7 @@ def operate(
         say(as_json("line", text=line) if request.as_json else line)
 
     operation = Operation(inventory, name, request.yes, request.dry_run, kind=request.operation, say=say_line)
-    with operation.locked(connections) as actions:
+    with operation.locked(connections, exempt=skipped) as actions:
         prepared = prepare(inventory, connections, actions, request, say_line)
         plan = prepared.plan
         operation = replace(operation, kind=plan.operation)  # a resumed run may be a rollback

@@ -65,9 +65,7 @@ class AddressWatch:
             reader = ClaimReader(host.name, self._addresses, self.claims)
             try:
                 command = probe.command(LONGEST_SECONDS)
-                self._connections.follow(
-                    host, command, reader.receive, input=probe.source, seconds=LONGEST_SECONDS
-                )
+                self._connections.follow(host, command, reader.receive, input="{}", seconds=LONGEST_SECONDS)
             except Error:
                 # Expected in a drill: the load balancer is down. The report shows it as silent.
                 self._stop.wait(RETRY_SECONDS)

@@ -79,7 +79,7 @@ def operate(
     if operation.kind != REMOVE or tiers:
         for name in names:
             operation.inventory.host(name)
-    with operation.locked(connections) as actions:
+    with operation.locked(connections, exempt=names) as actions:
         survey = take(operation.inventory, connections, names)
         plan = make_tier_removal(names, tiers, survey) if tiers else make(operation.kind, names, survey)
         change = Change(operation, connections, actions, survey, plan)

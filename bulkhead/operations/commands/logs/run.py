@@ -13,10 +13,10 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.programs import Probe
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, CommandError, Error, FailedError
-from bulkhead.node import probes
 from bulkhead.operations.commands.logs.output import Printer, local_time
 from bulkhead.operations.commands.logs.query import DEFAULT_PERIOD, MAX_LINES, Query
 from bulkhead.terminal.text import printable
@@ -55,9 +55,9 @@ class Reader(threading.Thread):
             try:
                 self._connections.follow(
                     self._host,
-                    "sudo -n python3 -IS -",
+                    Probe("journal", "sudo -n").command(),
                     self._receive,
-                    input=probes.with_secrets("journal", asdict(query)),  # sudo logs its command line
+                    input=json.dumps(asdict(query)),  # sudo logs its command line
                     seconds=FOLLOW_SECONDS if query.follow else SEARCH_SECONDS,
                     shown="read the journal",
                 )

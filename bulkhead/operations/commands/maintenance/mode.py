@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.programs import NOT_INSTALLED, Program
+from bulkhead.cluster.programs import Program
 from bulkhead.config.problem import listed
-from bulkhead.errors import CommandError, Error, FailedError, PartialError, SettingsError
+from bulkhead.errors import Error, FailedError, PartialError, SettingsError
 from bulkhead.node.errors import Refusal
 from bulkhead.node.load_balancers.haproxy_block import checked
 from bulkhead.operations.skeleton.operation import Operation
@@ -45,13 +45,8 @@ def _switch(operation: Operation, connections: Connections, state: str, *network
         if not errors:
             return
         switched = [name for name in outcomes if name not in errors]
-        is_old = any(
-            isinstance(error, CommandError) and error.code == NOT_INSTALLED for error in errors.values()
-        )
         result = f"is {state} only on {listed(switched)}" if switched else "is unchanged"
         raise (PartialError if switched else FailedError)(
             "\n  ".join([f"Maintenance mode {result}.", *(error.message for error in errors.values())]),
-            hint="First run: bulkhead converge"
-            if is_old
-            else "Run this again when the other hosts are back.",
+            hint="Run this again when the other hosts are back.",
         )

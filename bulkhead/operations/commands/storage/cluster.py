@@ -8,6 +8,7 @@ repositories, because starting the command takes longer than moving a small one.
 from __future__ import annotations
 
 import json
+import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
 from typing import Any, Protocol, TypeVar
@@ -138,7 +139,7 @@ class RealStorageCluster(Remote):
                 unreachable.append(host.name)
                 continue
             if result.code:
-                listing = self.command(host.name, f"sudo {PROGRAM.command(*self._arguments, 'list')}")
+                listing = self.command(host.name, f"sudo {PROGRAM} {shlex.join(self._arguments)} list")
                 reason = last_line(result.stderr.strip() or result.stdout)
                 raise HostError(
                     host.name,

@@ -11,13 +11,14 @@ from typing import Any, Protocol
 from bulkhead.cluster import volume_backups
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.programs import NOT_INSTALLED, Program, last_line
+from bulkhead.cluster.programs import Program, last_line
 from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.filers import pairs_of
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, HostError, RefusedError, SettingsError
+from bulkhead.node.launch import NOT_FOUND
 from bulkhead.node.volume_backup import history, restic
 from bulkhead.operations.skeleton.facade import Remote
 
@@ -109,10 +110,7 @@ class RealVolumeHosts(Remote):
 
     def begin(self, order: Order) -> None:
         """Starts a restore. Repeating an order resumes it."""
-        fields = asdict(order)
-        if not order.only_if_lost:
-            del fields["only_if_lost"]  # hosts that an older version converged reject it
-        self._act(order.volume, PROGRAM.command("begin", json.dumps(fields)))
+        self._act(order.volume, PROGRAM.command("begin", json.dumps(asdict(order))))
 
     def start(self, volume: str, what: str) -> None:
         """Starts the service instance `what`: `now-VOLUME`, `accept-VOLUME` or `drill`."""
@@ -129,7 +127,7 @@ class RealVolumeHosts(Remote):
     def _query(self, volume: str, action: str, seconds: float) -> Mapping[str, Any]:
         host = self._inventory.host(self.hosts[volume])
         result = PROGRAM.run(self._connections, host, action, seconds=seconds, check=False)
-        if result.code == NOT_INSTALLED:
+        if result.code == NOT_FOUND:
             raise RefusedError(
                 f"{host.name} does not take backups yet.", hint="bulkhead converge volume_backups"
             )

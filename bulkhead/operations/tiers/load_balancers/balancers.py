@@ -250,7 +250,7 @@ class RealLoadBalancers(Facade):
     def state(self, host: str, name: str) -> str:
         """keepalived's state for an address (backup, master, fault or init), or why the query failed."""
         try:
-            output = self._read(host, KEEPALIVED_STATE, 5)
+            output = self._read(host, KEEPALIVED_STATE.command(), 5)
         except Error as error:
             return " ".join(error.message.split()).rstrip(".")
         states = dict(line.split(maxsplit=1) for line in output.splitlines() if " " in line)

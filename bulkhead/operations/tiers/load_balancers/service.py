@@ -115,7 +115,7 @@ class LoadBalancerService(Service):
     def rejoin(self, host: str, report: Report) -> None:
         """Waits until keepalived could take every address again."""
         retry_until(
-            lambda: self._balancers.work(host, f"{KEEPALIVED_STATE} --ready", READY_SECONDS),
+            lambda: self._balancers.work(host, KEEPALIVED_STATE.command("--ready"), READY_SECONDS),
             seconds=READY_SECONDS,
             poll_seconds=BOOT_POLL_SECONDS,
         )

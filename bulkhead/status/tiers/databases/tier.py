@@ -11,7 +11,7 @@ from bulkhead.cluster.backups import parse as parse_backups
 from bulkhead.config.logins import operator_logins
 from bulkhead.node.databases import probe
 from bulkhead.node.databases.login import database_login
-from bulkhead.status import upgrade, volume_backups
+from bulkhead.status import volume_backups
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Etcd, EtcdMember, Operations, parse_etcd_members
 from bulkhead.status.judge import Judge
@@ -96,11 +96,10 @@ def _parse(response: Response) -> Fields:
 
 def _check(judge: Judge) -> Fields:
     _check_collations(judge)
-    has_backups = not upgrade.predates_backups(judge)
     return {
         "database": members.database(judge),
-        "backups": backups.view(judge) if has_backups else (),
-        "volume_backups": volume_backups.view(judge) if has_backups else (),
+        "backups": backups.view(judge),
+        "volume_backups": volume_backups.view(judge),
     }
 
 

@@ -10,19 +10,18 @@ from bulkhead.cluster.connections import Connections, Result
 from bulkhead.cluster.history import ROLLOUTS, Entry, of_application
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.patroni import PSQL
-from bulkhead.cluster.programs import Program
+from bulkhead.cluster.programs import Probe, Program
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import Error, FailedError
-from bulkhead.node import probes
-from bulkhead.node.databases.login import require_database
 from bulkhead.operations.releases.migrations import RAN, that_ran
 from bulkhead.operations.releases.store import live_release
 from bulkhead.status import facts
 
 APPLIED = """\
 SELECT app || '.' || name FROM django_migrations WHERE applied > to_timestamp({at}) ORDER BY applied, id"""
-FLUSH = Program("valkey-member") + "{} call {} ASYNC"
+CACHE = Program("valkey-member")
+LOGIN = Probe("database_login")
 SECONDS = 20.0
 # Load balancers find the new primary within seconds.
 LOGIN_SECONDS = 60.0
@@ -81,9 +80,8 @@ def clear_cache(inventory: Inventory, connections: Connections, actions: Actions
 
 def _flush(inventory: Inventory, connections: Connections, actions: Actions) -> bool:
     # Queued jobs are kept, like those in the brokers.
-    flush = FLUSH.format(
-        inventory.suffix, "FLUSHDB" if inventory.application.get("job_queue") else "FLUSHALL"
-    )
+    action = "FLUSHDB" if inventory.application.get("job_queue") else "FLUSHALL"
+    flush = CACHE.of(inventory.suffix).command("call", action, "ASYNC")
     results = connections.map_hosts(
         inventory.hosts("caches"), lambda host: actions.run(host, flush, timeout_seconds=SECONDS)
     )
@@ -96,11 +94,10 @@ def log_in(inventory: Inventory, connections: Connections) -> str:
     Returns a host that succeeded, or "" if none is set up. Raises FailedError if any login fails.
     """
     settings = f"/etc/{inventory.application.get('name', '')}/environment"
-    program = f"{probes.importing(require_database)}\n\nrequire_database({settings!r})\n"
-    command = f"test -e {shlex.quote(settings)} || exit {NOT_CONVERGED}; python3 -IS -"
+    command = f"test -e {shlex.quote(settings)} || exit {NOT_CONVERGED}; {LOGIN.command(settings)}"
 
     def attempt(host: Host) -> Result:
-        return connections.run(host, command, input=program, timeout_seconds=SECONDS, check=False)
+        return connections.run(host, command, input="{}", timeout_seconds=SECONDS, check=False)
 
     def reasons() -> dict[str, str]:
         """Why each reachable host cannot log in; empty if it can."""

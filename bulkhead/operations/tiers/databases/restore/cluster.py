@@ -122,7 +122,7 @@ class RealDatabases(PatroniMembers, Backups):
         return self.follow(plan.host, "cluster", plan.id, note)
 
     def forget(self, host: str) -> None:
-        self._act(host, f"{POSTGRES} {PROGRAM} forget{' --exclusive' if self.absent else ''}", 60)
+        self._act(host, f"{POSTGRES} {PROGRAM.command('forget')}{' --exclusive' if self.absent else ''}", 60)
 
     def clear_cache(self) -> bool:
         return clients.clear_cache(self._inventory, self.connections, self._actions)

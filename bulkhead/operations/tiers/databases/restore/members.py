@@ -44,12 +44,10 @@ class PatroniMembers(RestoreProgram):
     def stop(self, host: str) -> None:
         # Masked, so that neither a boot nor a converge starts a member with the old data. Masked only after
         # the stop: a masked unit has no settings, and systemd would kill PostgreSQL's processes one by one.
-        finish = (
-            ""
-            if self.is_outdated(host)
-            else f"systemctl stop --no-block patroni && {PROGRAM} finish-stop && "
+        finish = f"systemctl stop --no-block patroni && {PROGRAM.command('finish-stop')}"
+        self._act(
+            host, f"{finish} && systemctl stop patroni && systemctl mask --quiet patroni", STUCK_SECONDS
         )
-        self._act(host, f"{finish}systemctl stop patroni && systemctl mask --quiet patroni", STUCK_SECONDS)
 
     def start(self, host: str) -> None:
         self._started[host] = time.monotonic()
@@ -61,7 +59,7 @@ class PatroniMembers(RestoreProgram):
 
         `force`: also delete data whose last WAL no repository accepts.
         """
-        discard = f"{PROGRAM} discard{' --force' if force else ''}"
+        discard = f"{PROGRAM.command('discard')}{' --force' if force else ''}"
         self._act(host, f"systemctl is-active --quiet patroni || {discard}", STUCK_SECONDS)
         self.start(host)
 

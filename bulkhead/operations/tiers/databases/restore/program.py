@@ -7,10 +7,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bulkhead.cluster.programs import NOT_INSTALLED, Program
+from bulkhead.cluster.programs import Program
 from bulkhead.cluster.waiting import poll_until, retry_until
 from bulkhead.errors import CommandError, HostError
 from bulkhead.node.errors import REFUSED
+from bulkhead.node.launch import NOT_FOUND
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.moment import END, Moment
 from bulkhead.operations.tiers.databases.restore.choice import source_from
@@ -43,17 +44,13 @@ class Order:
     fence: bool = False
 
     def options(self) -> str:
-        """The program's options, without those at their default, which an older program does not know."""
+        """The program's options, without those at their default."""
         given = {name: str(value) for name, value in vars(self).items() if value and name != "fence"}
         options = [f"--{name}={shlex.quote(value)}" for name, value in given.items()]
         return " ".join([*options, *(["--fence"] if self.fence else [])])
 
 
 class RestoreProgram(Remote):
-    def is_outdated(self, host: str) -> bool:
-        """Whether its program is older than format 2. Unlike `inspect`, this waits for no repository."""
-        return PROGRAM.run(self._connections, self._hosts[host], "survey", "--help", check=False).code != 0
-
     def source(self, host: str, moment: Moment | None, live_timeline: int | None) -> Source:
         target = moment.for_postgres if moment else END
         return source_from(self._query(host, "source", target), moment, live_timeline)
@@ -63,15 +60,15 @@ class RestoreProgram(Remote):
 
     def archive_present(self, host: str) -> None:
         """Archives all WAL up to now, including a commit that is later than any target time."""
-        self._act(host, f"{PROGRAM} archive", STUCK_SECONDS)
+        self._act(host, PROGRAM.command("archive"), STUCK_SECONDS)
 
     def begin(self, host: str, kind: str, order: Order) -> None:
         """Starts a restore on the host. Repeating an order resumes it."""
-        self._act(host, f"{PROGRAM} begin {kind} {order.options()}", 60)
+        self._act(host, f"{PROGRAM.command('begin', kind)} {order.options()}", 60)
 
     def begin_drill(self, host: str, id: str, marker_seconds: int) -> None:
         arguments = f"drill --in-background --id={id} --marker-seconds={marker_seconds}"
-        self._act(host, f"{PROGRAM} {arguments}", 60)
+        self._act(host, f"{PROGRAM.command()} {arguments}", 60)
 
     def state(self, host: str, kind: str) -> Mapping[str, Any]:
         return self._query(host, "status", kind)
@@ -101,7 +98,7 @@ class RestoreProgram(Remote):
         return state
 
     def remove(self, host: str, kind: str) -> None:
-        self._act(host, f"{PROGRAM} remove {kind}", STOP_SECONDS)
+        self._act(host, PROGRAM.command("remove", kind), STOP_SECONDS)
 
     def abandon(self, host: str) -> None:
         """Stops a restore that is still running on the host."""
@@ -131,7 +128,7 @@ class RestoreProgram(Remote):
 def _explained(error: CommandError) -> HostError:
     if error.code == REFUSED and PROGRAM in error.command:
         return HostError(error.host, f"{' '.join(error.output.split()).rstrip('.')}.")
-    if error.code != NOT_INSTALLED:
+    if error.code != NOT_FOUND:
         return error
     return HostError(
         error.host, "the restore program is not installed.", hint="Install it: bulkhead converge databases"
