@@ -44,7 +44,6 @@ class Etcd:
     leads: bool
     reason: str
     members: tuple[EtcdMember, ...] | None = None  # as this member knows them, including those that are down
-    needs_login: bool = True  # for its status. False: it lacks the security fixes of 3.5.28
 
 
 @dataclass(frozen=True)

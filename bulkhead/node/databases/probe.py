@@ -50,16 +50,9 @@ def backups(_settings: Settings) -> dict[str, Any]:
 
 
 def etcd(settings: Settings) -> dict[str, Any]:
-    """Whether it is healthy, and whether it is the leader. From etcd 3.5.28 on, the status needs a login. The
-    metrics need none, but take longer."""
-    try:
-        member = ask(settings, 2379, "/v3/maintenance/status", "{}")
-        leads = member.get("leader") == member["header"]["member_id"]
-        needs_login = False
-    except (LoginError, KeyError):
-        leads = "etcd_server_is_leader 1" in fetch(settings, 2381, "/metrics").decode().splitlines()
-        needs_login = True
-    return {"health": ask(settings, 2379, "/health"), "leads": leads, "needs_login": needs_login}
+    """Whether it is healthy, and whether it is the leader. The metrics need no login."""
+    leads = "etcd_server_is_leader 1" in fetch(settings, 2381, "/metrics").decode().splitlines()
+    return {"health": ask(settings, 2379, "/health"), "leads": leads}
 
 
 def etcd_members(settings: Settings) -> Any:

@@ -106,6 +106,8 @@ class Nodes:
         arguments = command.removeprefix(" ".join(interpreter())).split()
         if arguments[0] == "cd":  # the files of migrations
             return Result(f"= {OLD}\n./m/migrations/0001.py\n= {ID}\n./m/migrations/0002.py\n", "", 0)
+        if arguments[0] == "node":  # the probe for certificates that are due
+            return Result(json.dumps({"parts": {}, "errors": {}}), "", 0)
         assert arguments[0] == PROGRAM
         if arguments[1] != "list":
             self.calls.append(f"{host.name} {arguments[1]}")

@@ -30,7 +30,6 @@ def _etcd(report: Mapping[str, Any], members: tuple[EtcdMember, ...] | None) -> 
         leads=bool(report["leads"]),
         reason=str(health.get("reason", "")),
         members=members,
-        needs_login=bool(report.get("needs_login", True)),
     )
 
 
