@@ -1,6 +1,6 @@
-"""Makes `task.delay()` wait until RabbitMQ has stored the task (docs/workers.md). Import it in the settings.
+"""Makes `task.delay()` wait until RabbitMQ has stored the task (docs/workers.md).
 
-A deploy adds this module to the release. It only changes defaults, so the project's own transport options
+bulkhead_startup.py imports it with Celery. It only changes defaults, so the project's own transport options
 win, wherever they are set. A Django setting could not do that: Celery may not read any.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from celery import Celery
+from celery.app.base import Celery
 from kombu.exceptions import OperationalError
 from kombu.transport import pyamqp
 

@@ -30,6 +30,9 @@ ALSO_VALID = re.compile(
 )
 VARIABLE = re.compile(r"^([a-z_]\w*):", re.MULTILINE)
 
+# The names of its parents, a key, its value, and the first key of the same name.
+Entry = tuple[tuple[str, ...], yaml.Node, yaml.Node, yaml.Node]
+
 
 def typos(files: Iterable[Path], names: Iterable[str]) -> Iterator[Problem]:
     """`names`: known variables, besides the roles' defaults and the shared group_vars."""
@@ -40,18 +43,14 @@ def typos(files: Iterable[Path], names: Iterable[str]) -> Iterator[Problem]:
     uses = re.findall(r"(?s)\{[{%].*?[}%]\}|\b(?:key|secret): \w+", "\n".join(texts.values()))
     used = set(re.findall(r"\w+", " ".join(uses)))
     for file, text in texts.items():
-        try:
-            root = yaml.compose(text, Loader=yaml.SafeLoader)
-        except yaml.YAMLError:
-            continue  # Ansible reports it, if it reads the file
-        for parents, key, first in _keys(root, ()):
+        for parents, key, _, first in keys_in(text):
             name, where = str(key.value), f"{file}:{key.start_mark.line + 1}"
             if first is not key:
                 message = f"{name} replaces the one in line {first.start_mark.line + 1}"
                 yield Problem(where, message, name, "Merge the two.")
             elif file.name == "hosts.yml" and parents[-1:] == ("children",):
                 yield from _near_miss(where, name, TIERS, "group")
-            elif name not in used and _is_variable(file, parents):
+            elif name not in used and is_variable(file, parents):
                 yield from _near_miss(where, name, known, "variable")
 
 
@@ -61,10 +60,15 @@ def defined_in(pattern: str) -> frozenset[str]:
     return frozenset(name for file in FILES.glob(pattern) for name in VARIABLE.findall(file.read_text()))
 
 
-def _keys(
-    node: yaml.Node | None, parents: tuple[str, ...]
-) -> Iterator[tuple[tuple[str, ...], yaml.Node, yaml.Node]]:
-    """Every key, with its parents' names and the first key of the same name."""
+def keys_in(text: str) -> Iterator[Entry]:
+    """Every key of a YAML file."""
+    try:
+        return _keys(yaml.compose(text, Loader=yaml.SafeLoader), ())
+    except yaml.YAMLError:
+        return iter(())  # Ansible reports it, if it reads the file
+
+
+def _keys(node: yaml.Node | None, parents: tuple[str, ...]) -> Iterator[Entry]:
     if isinstance(node, yaml.SequenceNode):
         for item in node.value:
             yield from _keys(item, (*parents, ""))
@@ -72,11 +76,11 @@ def _keys(
         first: dict[str, yaml.Node] = {}
         for key, value in node.value:
             if isinstance(key, yaml.ScalarNode) and key.value != "<<":
-                yield parents, key, first.setdefault(key.value, key)
+                yield parents, key, value, first.setdefault(key.value, key)
                 yield from _keys(value, (*parents, key.value))
 
 
-def _is_variable(file: Path, parents: tuple[str, ...]) -> bool:
+def is_variable(file: Path, parents: tuple[str, ...]) -> bool:
     return (
         parents[-1:] == ("vars",) or parents[-2:-1] == ("hosts",) if file.name == "hosts.yml" else not parents
     )

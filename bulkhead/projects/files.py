@@ -20,8 +20,6 @@ from bulkhead.terminal import streams
 PROJECT_FILE = f"""\
 # Other versions of Bulkhead refuse to work here.
 version = "{__version__}"
-# Duplicate keys and misspelled names in the inventory are errors, not warnings.
-strict = true
 """
 SECRETS = "group_vars/all/secrets.yml"
 

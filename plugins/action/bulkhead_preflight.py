@@ -23,7 +23,7 @@ from ansible.utils.display import Display
 from ansible.vars.hostvars import HostVars
 
 from bulkhead.cluster import recording
-from bulkhead.config import applications, project_file
+from bulkhead.config import applications
 from bulkhead.config.environment import Environment, HostVariables, LoadBalancer
 from bulkhead.config.places import FILES
 from bulkhead.config.problem import Problem, listed
@@ -37,6 +37,7 @@ from bulkhead.preflight import play_inputs
 from bulkhead.preflight.applications import entries
 from bulkhead.preflight.check import check
 from bulkhead.preflight.cluster import Cluster
+from bulkhead.preflight.obsolete import obsolete
 from bulkhead.preflight.plays import Play, plays_of, read_yaml
 from bulkhead.preflight.scopes import Scopes
 from bulkhead.preflight.typos import typos
@@ -127,11 +128,9 @@ def _problems(playbook: Path, task_vars: Mapping[str, Any], templar: Templar) ->
         for secret in (applications.PASSWORD, applications.SECRETS, applications.SITE_PASSWORD)
     ]
     files = own_files(Path(source).resolve() for source in task_vars.get("ansible_inventory_sources", ()))
-    for typo in typos(files, NAMES.union(in_vault, *specs.values())):
-        if project_file.read().get("strict"):
-            problems.append(typo)
-        else:
-            Display().display(f"WARNING: {typo}", color=COLOR_WARN)
+    problems += typos(files, NAMES.union(in_vault, *specs.values()))
+    for line in obsolete(files):
+        Display().display(f"WARNING: {line}", color=COLOR_WARN)
     if not problems and (directory := recording.directory()):
         inputs = _inputs([play for play in plays if play.pattern != "localhost"], cluster, evaluators)
         (directory / recording.INPUTS).write_text(json.dumps(inputs))

@@ -133,10 +133,10 @@ class Application(Model):
     extensions: tuple[ExtensionName, ...] = Field(
         (), description="PostgreSQL extensions that the application's database needs, such as `pg_trgm`."
     )
-    collation: Collation | None = Field(
-        None,
-        description="How a new database [sorts text](databases.md#sort-order): `und` for most languages, or "
-        "a language tag such as `sv`. Default: `C`, by code point.",
+    collation: Collation = Field(
+        "und",
+        description="How a new database [sorts text](databases.md#sort-order): `und` for most languages, a "
+        "language tag such as `sv`, or `C` by code point. An existing database keeps its own.",
     )
     pooling: Literal["transaction"] | None = Field(
         None,
@@ -144,9 +144,9 @@ class Application(Model):
         "during a transaction. Default: each thread has its own.",
     )
     hold_reads: bool = Field(
-        False,
-        description="`true`: during a database failover, GET and HEAD requests wait for the new primary, as "
-        "writes do. Leave it `false` if the application can read from the standbys.",
+        True,
+        description="During a database failover, GET and HEAD requests wait for the new primary, as writes "
+        "do. Set it to `false` if the application can read from the standbys.",
     )
     storage: Command | None = Field(
         None, description="Command that lists and moves repositories. Required if volumes have repositories."

@@ -59,6 +59,8 @@ def _pools(application: Mapping[str, Any], pools: Mapping[str, Any]) -> dict[str
                 pool = {"interface": interface, **_timeouts(pool, POOL_TIMES)}
                 if application.get("storage") and "max_body_megabytes" not in pool:
                     pool.setdefault("buffer_chunked", False)  # pushes to repositories stream
+                if not pool.get("buffered", True) and not pool.get("buffer_chunked", True):
+                    pool.setdefault("max_body_megabytes", None)  # only the buffer can limit every body
         result[name] = pool
     return result
 

@@ -108,9 +108,9 @@ class HttpPool(_Pool):
         "Default: `true`, unless the application has repositories (`storage`).",
     )
     max_body_megabytes: Positive | None = Field(
-        None,
-        description="A larger request body gets 413. Default: the size of the buffer's file system, and no "
-        "limit for bodies that are not buffered.",
+        100,
+        description="A larger request body gets 413. With `null`, only the buffer's file system limits it. A "
+        "pool with `buffered: false` and `buffer_chunked: false` has no limit.",
     )
     memory_megabytes: Positive = Field(
         384,
@@ -120,7 +120,7 @@ class HttpPool(_Pool):
 
     @model_validator(mode="after")
     def _can_limit_bodies(self) -> "HttpPool":
-        if self.max_body_megabytes and not self.buffer_chunked:
+        if self.max_body_megabytes and not (self.buffered or self.buffer_chunked):
             hint = "Remove one of them: only the buffer can limit a body without a Content-Length."
             raise PydanticCustomError(
                 "form", "must have max_body_megabytes or buffer_chunked: false, not both", {"hint": hint}

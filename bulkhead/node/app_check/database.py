@@ -14,13 +14,12 @@ _CONNECT_SECONDS = 5
 
 
 def own_url(site: Site) -> Iterator[Finding]:
-    """Overlays of 0.4.0 and earlier take the cluster's parts, whatever DATABASE_URL says."""
     cluster = site.environment.get("DATABASE_HOST")
     named = urlsplit(site.environment.get("DATABASE_URL", "")).hostname or cluster
     if cluster and named != cluster.strip("[]") and site.get("DATABASES.default.HOST") == cluster:
         message = "DATABASE_URL names another server, but DATABASES.default is the cluster's database"
-        fix = "Remove your DATABASE_URL. To switch to that server, see docs/settings.md, Your own database."
-        yield Finding("database_url", "DATABASE_URL", message, fix)
+        fix = "Take DATABASES.default from DATABASE_URL in the overlay, or remove your DATABASE_URL."
+        yield Finding("database_url", "DATABASE_URL", message, fix, is_certain=True)
 
 
 def current_site(site: Site) -> Iterator[Finding]:

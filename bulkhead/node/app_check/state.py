@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import json
 import os
 import re
@@ -17,6 +18,7 @@ PATH_SETTING = re.compile(r"(.*_)?(DIR|DIRECTORY|ROOT|PATH|FOLDER|FILE|FILENAME|
 READ_ONLY = re.compile(r"STATIC|TEMPLATE|FIXTURE|LOCALE|TEST|URL|COOKIE|CERT", re.IGNORECASE)
 SYSTEM_DIRECTORIES = ("/var/", "/srv/", "/data", "/app/", "/opt/", "/home/", "/mnt/", "/tmp", "/usr/")  # noqa: S108 - only compared
 DATABASE_SESSIONS = 'SESSION_ENGINE = "django.contrib.sessions.backends.db"'
+USE_BUCKET = "UPLOADS_REPLACE_STORAGE = True"
 VALKEY = '{"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": os.environ["CACHE_URL"]}'
 
 
@@ -60,7 +62,7 @@ def caches(site: Site) -> Iterator[Finding]:
 
 
 def files(site: Site) -> Iterator[Finding]:
-    """Only a setting's name says that the application writes there, so most of these are warnings."""
+    """Only a setting's name says that the application writes there."""
     media = site.environment.get("MEDIA_ROOT")
     has_bucket = "UPLOADS_S3_OPTIONS" in site.environment
     for value in filter(_is_written, site.values):
@@ -87,7 +89,7 @@ def files(site: Site) -> Iterator[Finding]:
             and not str(path).startswith(("/srv/volumes/", media or "/mnt/"))
         ):
             message = f"{value.path} is on one host's disk, so the other hosts lack its files"
-            yield Finding("local_files", value.path, message, fix)
+            yield Finding("local_files", value.path, message, fix, is_certain=True)
 
 
 def _is_written(value: Value) -> bool:
@@ -111,9 +113,13 @@ def storage(site: Site) -> Iterator[Finding]:
             and "location" not in entry.get("OPTIONS", {})
         ):
             message = f"STORAGES.{alias} saves to MEDIA_ROOT, which the hosts do not share"
-            fix = in_overlay(f'STORAGES["{alias}"] = STORAGES["default"]')
-            yield Finding("local_files", f"STORAGES.{alias}", message, fix)
-    if not str(site.get("STORAGES.default.BACKEND")).startswith("storages."):
+            fix = in_overlay(f'STORAGES["{alias}"] = {{"BACKEND": "bulkhead_storage.Storage"}}')
+            yield Finding("local_files", f"STORAGES.{alias}", message, fix, is_certain=True)
+    backend, use_bucket = str(site.get("STORAGES.default.BACKEND")), in_overlay(USE_BUCKET)
+    if options and _is_on_disk(backend):
+        message = "uploads go to the host's disk, although there is a bucket"
+        yield Finding("uploads", "STORAGES.default", message, use_bucket, is_certain=True)
+    if not backend.startswith("storages."):
         return
     endpoint = site.get("STORAGES.default.OPTIONS.endpoint_url") or site.get("AWS_S3_ENDPOINT_URL")
     if "UPLOADS_URL" in site.environment and endpoint != json.loads(options or "{}").get("endpoint_url"):
@@ -122,9 +128,16 @@ def storage(site: Site) -> Iterator[Finding]:
         yield Finding("own_storage", "STORAGES.default", message, fix)
     elif "UPLOADS_URL" in site.environment:
         message = "STORAGES.default gives browsers the object store's internal address"
-        fix = "Use bulkhead_storage.Storage (docs/uploads.md)."
-        yield Finding("uploads", "STORAGES.default", message, fix, is_certain=True)
+        yield Finding("uploads", "STORAGES.default", message, use_bucket, is_certain=True)
     elif "UPLOADS_S3_OPTIONS" in site.environment:
         message = "with STORAGES.default, simultaneous uploads with one name overwrite each other"
         fix = in_overlay('STORAGES["default"]["BACKEND"] = "bulkhead_storage.Storage"')
-        yield Finding("overwritten_uploads", "STORAGES.default", message, fix)
+        yield Finding("overwritten_uploads", "STORAGES.default", message, fix, is_certain=True)
+
+
+def _is_on_disk(backend: str) -> bool:
+    try:
+        storage = importlib.import_module("django.utils.module_loading").import_string(backend)
+    except ImportError:
+        return False
+    return any(base.__name__ == "FileSystemStorage" for base in getattr(storage, "__mro__", ()))

@@ -81,7 +81,7 @@ def from_env_files(given: Mapping[str, str], read: Collection[str]) -> Iterator[
             loaded += [name for name in names if name in read and name not in os.environ]
         for name in loaded:
             if name in given:
-                fix = "Remove it from the file, or set `version: 3` in application.checks."
+                fix = "Remove it from the file."
                 yield Finding("env_file", name, f"{file} in the source overrides the cluster's {name}", fix)
             else:
                 fix = f"If that is not its value for production, set {name} in the description."

@@ -31,7 +31,6 @@ class Lock:
     hashed: tuple[str, ...] = ()
     direct: tuple[str, ...] = ()  # without a hash: Git commits, for example
     directories: tuple[str, ...] = ()  # of the source, relative to its root
-    strict_indexes: bool = False  # an extra index must be readable, and needs to list no hashes
 
 
 def parse(text: str) -> Lock:

@@ -46,15 +46,13 @@ def _with_origin(line: str, extras: Sequence[str], lock: Lock, environment: Mapp
         try:
             page = _page(f"{index}/{name}/", lock, environment)
         except (OSError, ValueError, http.client.HTTPException, netrc.NetrcParseError) as error:
-            if not lock.strict_indexes:
-                continue
             raise Refusal(
                 f"cannot read the package index {index} ({error}), so pip would ask the public index for "
                 "private packages.\n  Check the URL and its credentials in builder_secrets. "
                 "For a private CA, set PIP_CERT there."
             ) from None
         has_files = hashes and all(digest in page for digest in hashes)
-        if has_files or (lock.strict_indexes and _lists_only_by_name(page, version)):
+        if has_files or _lists_only_by_name(page, version):
             return f"{line}{ORIGIN}{index}"
     return line
 

@@ -8,7 +8,6 @@ import re
 import shutil
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +47,7 @@ def _build_in(home: Path, order: Mapping[str, Any], tree: Path) -> dict[str, Any
         shutil.rmtree(source_root, ignore_errors=True)
     if not (tree / "venv/bin/gunicorn").exists():
         raise Refusal("gunicorn is not among the packages, and the pools need it: add it to the requirements")
+    add_modules(tree / "venv", order["modules"], environment)
     # Empty during the build. Hosts replace them with links.
     writable = [tree / "app" / directory for directory in order.get("writable", [])]
     for directory in writable:
@@ -71,6 +71,15 @@ def _build_in(home: Path, order: Mapping[str, Any], tree: Path) -> dict[str, Any
     packed = pack(tree, copy, home / f"{order['id']}.tar.zst", environment)
     copy.keep()
     return {**manifest, **packed, "notes": notes}
+
+
+def add_modules(venv: Path, modules: Mapping[str, str], environment: Mapping[str, str]) -> None:
+    """Installs Bulkhead's own files in the virtual environment. `modules`: their texts by name."""
+    library = next(venv.glob("lib/python*/site-packages"))
+    for name, text in modules.items():
+        (library / name).write_text(text)
+    sources = [library / name for name in modules if name.endswith(".py")]
+    subprocess.run([venv / "bin/python", *tools.COMPILE, "-f", *sources], env=environment, check=True)
 
 
 def lock(order: Mapping[str, Any]) -> str:
@@ -156,7 +165,7 @@ def _install(
     """Installs the packages and returns notes for the operator."""
     debian, secrets = order.get("debian", []), order.get("secrets", {})
     text, credentials = separated(order.get("lock", ""), secrets)
-    locked = replace(locks.parse(text), strict_indexes=order.get("strict_indexes", False))
+    locked = locks.parse(text)
     key = [*locked.options, *locked.hashed, *locked.direct, *debian]
     if "lock" not in order:  # from 0.1.0
         file = source / order["requirements"]

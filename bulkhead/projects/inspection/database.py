@@ -61,8 +61,8 @@ def decide(settings: Settings, description: Description) -> None:
         others := sorted(engine for engine in engines if "lite" not in engine)
     ):
         description.remark(f"The overlay replaces the database engine {', '.join(others)} with PostgreSQL.")
-    if not any("DATABASE_STANDBY_PORT" in ast.unparse(statement.value) for statement in settings.statements):
-        description.application["hold_reads"] = Line(True, "during a database failover")
+    if any("DATABASE_STANDBY_PORT" in ast.unparse(statement.value) for statement in settings.statements):
+        description.application["hold_reads"] = Line(False, "the settings use the standbys")
     for statement in settings.current("DATABASES"):
         if isinstance(statement.value, ast.Dict):
             for alias in map(constant, statement.value.keys):

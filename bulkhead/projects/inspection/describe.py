@@ -82,7 +82,6 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
     _explain_module(settings, module, description)
     packages.decide(layout, description)
     _entries(layout, settings, description)
-    description.application["checks"] = Line({"strict": True, "version": 3})
     description.settings["DJANGO_SETTINGS_MODULE"] = Line(overlay.MODULE)
     if settings.configuration:
         description.settings["DJANGO_CONFIGURATION"] = Line(settings.configuration)
@@ -97,9 +96,8 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
         decide(settings, description)
     if extensions := _extensions(layout, settings):
         description.application["extensions"] = Line(extensions)
-    description.application["collation"] = Line("und", "sorts adam, Émile, Zoe; hard to change later")
-    web = {"max_body_megabytes": 100, **limits.of_requests(layout)}
-    description.application["pools"] = Line({"web": web}, "max_body_megabytes: the largest upload")
+    if web := limits.of_requests(layout):
+        description.application["pools"] = Line({"web": web})
     _unread(settings, module, description)
     overlay.decide(layout, module or "settings", description)
     return description

@@ -31,30 +31,10 @@ volumes:
   - {{id: {UPLOADS}, quota_gigabytes: 1000, state: active}}
 """
 _REMOTE = ("storages.", "cloudinary", "minio_storage.", "django_minio_backend.", "django_s3_storage.")
-_BUCKET = """\
-import django
-
-# A remote storage of the project is preferred to the object store. To move its files, see docs/move.md.
+_OWN_REMOTE = """\
+# The project's remote storage is preferred to the object store, but not to `uploads_s3` (docs/move.md).
 KEEP_REMOTE_STORAGE = True
-_storage = globals().get("STORAGES", {}).get("default", {}).get("BACKEND", "")
-if django.VERSION < (5, 1):
-    _storage = globals().get("DEFAULT_FILE_STORAGE", _storage)
-_is_kept = KEEP_REMOTE_STORAGE and "UPLOADS_URL" in os.environ and _storage.startswith(REMOTE)
-if "UPLOADS_S3_OPTIONS" in os.environ and not _is_kept:  # the environment has an object store or a bucket
-    import json
-
-    # Before Django 5.1, these settings replace STORAGES and conflict with it. Later versions ignore them.
-    globals().pop("DEFAULT_FILE_STORAGE", None)
-    _static = globals().pop("STATICFILES_STORAGE", None) if django.VERSION < (5, 1) else None
-    UPLOADS_INHERIT_AWS_SETTINGS = False  # those of the project are for another bucket
-    STORAGES = {
-        "staticfiles": {"BACKEND": _static or "django.contrib.staticfiles.storage.StaticFilesStorage"},
-        **globals().get("STORAGES", {}),
-        "default": {
-            "BACKEND": "bulkhead_storage.Storage",  # a deploy adds this module
-            "OPTIONS": json.loads(os.environ["UPLOADS_S3_OPTIONS"]),
-        },
-    }
+UPLOADS_REPLACE_STORAGE = not (KEEP_REMOTE_STORAGE and "UPLOADS_URL" in os.environ)
 """
 _LOCAL_STATIC = """\
 if globals().get("STORAGES", {}).get("staticfiles", {}).get("BACKEND", "").startswith(REMOTE):
@@ -128,17 +108,15 @@ def uploads(settings: Settings, description: Description) -> None:
     description.application["media"] = Line(media, "unless the environment has an object store or a bucket")
     if settings.current("AWS_LOCATION"):
         description.remark(
-            "Uploads ignore AWS_LOCATION. If this cluster already has files below it, remove "
-            "UPLOADS_INHERIT_AWS_SETTINGS from the overlay."
+            "Uploads ignore AWS_LOCATION. If this cluster already has files below it, add "
+            "UPLOADS_INHERIT_AWS_SETTINGS = True to the overlay."
         )
-    remote = _remote_storages(settings, "STORAGES", "DEFAULT_FILE_STORAGE")
-    if remote:
+    if remote := _remote_storages(settings, "STORAGES", "DEFAULT_FILE_STORAGE"):
         description.remark(
             f"The settings can use {', '.join(remote)}. As the default storage it is kept, unless the "
             "environment has `uploads_s3`. Bulkhead does not back it up (docs/move.md)."
         )
-    prefixes = [_REMOTE[0], *(name for name in remote if not name.startswith(_REMOTE[0]))]
-    description.state(_BUCKET.replace("REMOTE)", f"{_tuple(prefixes)})"))
+        description.state(_OWN_REMOTE)
     description.files[VOLUMES] = VOLUMES_TEXT
     urls = (settings.value("MEDIA_URL"), *sorted(settings.texts("MEDIA_URL")))
     if url := next(filter(None, (_url(text, "") for text in urls)), ""):

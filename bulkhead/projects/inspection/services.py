@@ -27,7 +27,6 @@ _WORKERS = {"rqworker", "rqworker-pool", "db_worker", "rundramatiq", "runworker"
 
 # A worker host cannot read a queue file on the host that enqueued the task.
 _IN_REQUEST = 'HUEY["immediate"] = True  # its queue is a local file, so tasks run in the request\n'
-_CONFIRMS = "import bulkhead_celery  # task.delay() waits for the broker. A deploy adds this module\n"
 
 
 def decide(settings: Settings, description: Description) -> None:
@@ -37,7 +36,6 @@ def decide(settings: Settings, description: Description) -> None:
     celery = [command for command in commands if command.is_celery]
     if application := next(_applications(layout), None):
         description.application["celery"] = Line(application)
-        description.state(_CONFIRMS)
         queues = _queues(settings, celery, description)
         description.application["queues"] = Line(
             {name: limits.of_queue(name, settings, celery, description) for name in queues}

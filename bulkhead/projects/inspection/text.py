@@ -15,10 +15,10 @@ from bulkhead.projects.inspection.description import Description, Line, Lines
 WIDTH = 118
 _ORDER = (
     *("name", "source", "ref", "directory", "overlay", "requirements", "python", "wsgi", "asgi", "celery"),
-    *("environment", "secrets", "supplied_secrets", "aliases", "checks"),
+    *("environment", "secrets", "supplied_secrets", "aliases"),
     *("packages", "build_packages", "frontends", "build"),
     *("migrate", "extensions", "static", "media", "writable", "cache", "job_queue", "queues", "processes"),
-    *("timers", "hold_reads", "collation", "pools"),
+    *("timers", "hold_reads", "pools"),
 )
 
 

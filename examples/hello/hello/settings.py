@@ -1,6 +1,5 @@
 """Settings from the environment, which Bulkhead writes to /etc/hello/environment on each host."""
 
-import json
 import os
 
 ON_A_NODE = "DATABASE_HOST" in os.environ  # false in development and during a build
@@ -52,12 +51,10 @@ STATIC_URL = "/static/"
 STATIC_ROOT = "staticfiles"
 # File names contain a digest, so two releases can serve side by side during a deploy.
 STORAGES = {"staticfiles": {"BACKEND": "whitenoise.storage.CompressedManifestStaticFilesStorage"}}
-# Uploads go to a bucket or to a directory. In an environment with neither, the page accepts none.
+# Uploads go to a directory, unless Bulkhead swaps in a bucket. With neither, the page accepts none.
 MEDIA_ROOT = os.environ.get("MEDIA_ROOT", "" if ON_A_NODE else "media")
 STORAGES["default"] = {"BACKEND": "django.core.files.storage.FileSystemStorage"}
-if options := os.environ.get("UPLOADS_S3_OPTIONS"):
-    STORAGES["default"] = {"BACKEND": "bulkhead_storage.Storage", "OPTIONS": json.loads(options)}
-HAS_UPLOADS = bool(options or MEDIA_ROOT)
+HAS_UPLOADS = bool(MEDIA_ROOT) or "UPLOADS_S3_OPTIONS" in os.environ
 
 LOGGING = {  # to the journal, through standard error
     "version": 1,

@@ -1,4 +1,4 @@
-"""`task.delay()` with the overlay of app.inspect, and what app.check says about tasks."""
+"""`task.delay()` in a release, and what app.check says about tasks."""
 
 import os
 import signal
@@ -11,7 +11,7 @@ from bulkhead.cluster.waiting import poll_until
 from tests import loopback
 from tests.scenario import only_long
 from tests.unit.config.test_app_check import HOST, findings
-from tests.unit.config.test_overlay import POSTGRES, Project
+from tests.unit.config.test_overlay import POSTGRES, Project, as_release
 
 pytestmark = pytest.mark.real_programs
 
@@ -42,7 +42,8 @@ for line in sys.stdin:
 
 @pytest.fixture(scope="module")
 def python(tmp_path_factory):
-    return loopback.virtualenv(tmp_path_factory.mktemp("celery"), "examples/hello/requirements.txt")
+    venv = tmp_path_factory.mktemp("celery")
+    return as_release(loopback.virtualenv(venv, "examples/hello/requirements.txt"))
 
 
 def project(python, root, settings="", configure=NAMESPACE, package="from .celery import app"):
@@ -50,10 +51,11 @@ def project(python, root, settings="", configure=NAMESPACE, package="from .celer
     return Project(python, root, settings, **{"shop/celery.py": application, "shop/__init__.py": package})
 
 
-def test_overlay_confirms_and_keeps_the_projects_options(python, tmp_path):
+def test_release_confirms_and_keeps_the_projects_options(python, tmp_path):
     for number, (settings, configure, expected) in enumerate(
         [
             ("", "", {}),
+            ("import bulkhead_celery", NAMESPACE, {}),
             (f"CELERY_BROKER_TRANSPORT_OPTIONS = {OWN}", NAMESPACE, OWN),
             (f"JOBS_BROKER_TRANSPORT_OPTIONS = {OWN}", NAMESPACE.replace("CELERY", "JOBS"), OWN),
             (f"BROKER_TRANSPORT_OPTIONS = {OWN}", "app.config_from_object('django.conf:settings')", OWN),
@@ -64,6 +66,12 @@ def test_overlay_confirms_and_keeps_the_projects_options(python, tmp_path):
         assert options.items() >= {"confirm_publish": True, **expected}.items()
 
 
+@pytest.mark.parametrize("first", ["celery", "bulkhead_celery"])
+def test_tasks_are_confirmed_without_django(python, first):
+    show = "print(celery.Celery().connection_for_write().transport_options['confirm_publish'])"
+    assert loopback.run(python, "-c", f"import {first}, celery; {show}").strip() == "True"
+
+
 @pytest.mark.parametrize("package", ["from .celery import app", ""])
 def test_check_warns_of_tasks_that_can_be_lost(python, tmp_path, package):
     def warnings(site):
@@ -71,9 +79,9 @@ def test_check_warns_of_tasks_that_can_be_lost(python, tmp_path, package):
         return {check for check, _, is_certain in findings(site) if not is_certain}
 
     site = project(python, tmp_path / "defaults", POSTGRES + HOST, package=package)
-    assert warnings(site) == {"lost_tasks", "unconfirmed_tasks"}
+    assert warnings(site) == {"lost_tasks"}
     assert warnings(site.inspect()) - {"local_cache"} == {"lost_tasks"}
-    safe = "CELERY_TASK_ACKS_LATE = True\nCELERY_BROKER_TRANSPORT_OPTIONS = {'confirm_publish': True}"
+    safe = "CELERY_TASK_ACKS_LATE = True"
     assert warnings(project(python, tmp_path / "safe", POSTGRES + HOST + safe, package=package)) == set()
 
 

@@ -75,7 +75,7 @@ NO_HOSTS = {"stream": "ext://sys.stdout", "handler": "cfg://handlers", "deep_lin
         ("address", "HOOKS....", False),
         ("sessions", "SESSION_ENGINE", True),
         ("local_cache", "CACHES.default", False),
-        ("local_files", "ATTACHMENT_DIR", False),
+        ("local_files", "ATTACHMENT_DIR", True),
         ("unwritable", "EXPORT_ROOT", False),
         ("unwritable", "LOGGING.handlers.file.filename", True),
         ("mail", "EMAIL_BACKEND", False),
@@ -102,11 +102,23 @@ PAGE_SIZE = os.getenv("PAGE_SIZE", 20)
     assert {"PAGE_SIZE", "DATABASE_HOST"} <= set(result["variables"])
 
 
-def test_plain_s3_storage_is_a_warning(python, tmp_path):
+def test_plain_s3_storage_stops_a_deploy(python, tmp_path):
     settings = 'STORAGES = {"default": {"BACKEND": "storages.backends.s3.S3Storage"}}'
     project = Project(python, tmp_path, POSTGRES + HOST + settings)
     project.environment["UPLOADS_S3_OPTIONS"] = "{}"
-    assert findings(project) == {("overwritten_uploads", "STORAGES.default", False)}
+    assert findings(project) == {("overwritten_uploads", "STORAGES.default", True)}
+
+
+def test_own_storage_on_a_disk_stops_a_deploy_until_it_is_replaced(python, tmp_path):
+    files = {"shop/disk.py": "from django.core.files.storage import *\nclass Own(FileSystemStorage): pass"}
+    settings = POSTGRES + HOST + 'STORAGES = {"default": {"BACKEND": "shop.disk.Own"}}\n'
+    project = Project(python, tmp_path, settings, **files)
+    project.environment["UPLOADS_S3_OPTIONS"] = "{}"
+    [problem] = report(project)["problems"]
+    assert (problem["check"], problem["is_certain"]) == ("uploads", True)
+    with (project.root / "shop/settings.py").open("a") as file:
+        file.write(problem["fix"].removeprefix("In the overlay: "))
+    assert findings(project) == set()
 
 
 def test_draft_replaces_only_placeholders_of_the_sites_address(python, tmp_path):
@@ -151,14 +163,14 @@ ALLOWED_HOSTS = v.split(",") if (v := os.getenv("ALLOWED_HOSTS")) else [urlparse
     assert values["SESSION_COOKIE_SECURE"]
 
 
-def test_new_checks_block_only_new_descriptions():
+@pytest.mark.parametrize("checks", [{}, {"strict": False, "version": 1}])
+def test_only_certain_findings_block(checks):
     problem = {"check": "sessions", "setting": "SESSION_ENGINE", "message": "local", "is_certain": True}
     lines = []
-    judge(Checks(strict=True), "app1", [problem], lines.append)
-    judge(Checks(strict=True, version=2), "app1", [{**problem, "is_certain": False}], lines.append)
-    assert lines.count("  sessions: local") == 2
+    judge(Checks(**checks), "app1", [{**problem, "is_certain": False}], lines.append)
+    assert "  sessions: local" in lines
     with pytest.raises(RefusedError):
-        judge(Checks(strict=True, version=2), "app1", [problem], lines.append)
+        judge(Checks(**checks), "app1", [problem], lines.append)
 
 
 def test_values_from_an_env_file_are_named(python, tmp_path):
@@ -184,9 +196,9 @@ INVITE_KEY, CACHE_KEY = os.getenv("INVITE_KEY", "change-me"), "shop"
     project.environment["DATABASE_URL"] = "postgres://ann:hunter2@db.example.org/old"
     project.environment |= {"UPLOADS_S3_OPTIONS": '{"endpoint_url": "https://a"}', "UPLOADS_URL": "/uploads/"}
     assert findings(project) == {
-        ("database_url", "DATABASE_URL", False),
+        ("database_url", "DATABASE_URL", True),
         ("own_storage", "STORAGES.default", False),
-        ("local_files", "STORAGES.private", False),
+        ("local_files", "STORAGES.private", True),
         ("published_secret", "INVITE_KEY", False),
     }
 

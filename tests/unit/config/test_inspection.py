@@ -84,13 +84,9 @@ def test_a_new_project_gets_settings_for_a_cluster(tmp_path: Path) -> None:
         "wsgi": "shop.wsgi:application",
         "environment": {"DJANGO_SETTINGS_MODULE": "bulkhead_settings"},
         "secrets": ["SECRET_KEY"],
-        "checks": {"strict": True, "version": 3},
         "build": [["python", "manage.py", "collectstatic", "--noinput"]],
         "migrate": ["python", "manage.py", "migrate", "--noinput"],
         "static": {"url": "/static/", "directory": "staticfiles"},
-        "hold_reads": True,
-        "collation": "und",
-        "pools": {"web": {"max_body_megabytes": 100}},
     }
     assert varying == {"ALLOWED_HOSTS": HOSTS}
     manual = (ROOT / "docs/application.md").read_text()
@@ -638,8 +634,7 @@ def test_the_examples(name: str) -> None:
     ],
 )
 def test_empty_or_invalid_settings(settings: str, tmp_path: Path) -> None:
-    application, _, _ = inspected(tmp_path, {"shop/settings.py": settings})
-    assert application["checks"] == {"strict": True, "version": 3}
+    inspected(tmp_path, {"shop/settings.py": settings})
     assert "from shop.settings import *" in overlay_of(tmp_path)
 
 

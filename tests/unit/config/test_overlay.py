@@ -17,10 +17,10 @@ from bulkhead.config.backups import UploadsBucket
 from bulkhead.config.description.checks import Checks
 from bulkhead.config.description.derived_settings import derived_settings
 from bulkhead.errors import RefusedError
+from bulkhead.node.build_release.release import add_modules
 from bulkhead.node.release import settings_check
 from bulkhead.operations.releases.build import modules
 from bulkhead.operations.releases.build.placeholders import PROVIDED
-from bulkhead.operations.releases.build.source import source_files
 from bulkhead.operations.tiers.application.checks import judge
 from bulkhead.projects.inspection.describe import describe
 from bulkhead.projects.inspection.text import text_of
@@ -59,6 +59,12 @@ CLUSTER = PROVIDED | {
 }
 
 
+def as_release(python: Path) -> Path:
+    """Adds Bulkhead's modules to the virtual environment, as a build does."""
+    add_modules(python.parents[1], modules.files(), {})
+    return python
+
+
 @pytest.fixture(scope="session")
 def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
     venv = tmp_path_factory.mktemp("django") / "venv"
@@ -67,7 +73,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
     requirements = Path(__file__).parents[2] / "django-requirements.txt"
     install = [uv, "pip", "install", "--quiet", "--compile-bytecode", "--require-hashes", "-r", requirements]
     subprocess.run([*install, "--python", venv / "bin/python"], check=True)
-    return venv / "bin/python"
+    return as_release(venv / "bin/python")
 
 
 class Project:
@@ -83,8 +89,6 @@ class Project:
         for path, text in description.files.items():
             if path.startswith("overlay/"):
                 (self.root / path.removeprefix("overlay/")).write_text(text)
-        for file in modules.completed(source_files(self.root), ""):
-            (self.root / file.path).write_bytes(file.content)
         self.text = text_of(description, "../shop")
         data = yaml.safe_load(self.text)
         self.application = application = data["application"]
@@ -264,10 +268,24 @@ def test_uploads_go_to_the_bucket_of_the_environment(python: Path, tmp_path: Pat
     assert project.problems() == set()
 
 
-def test_the_check_finds_an_unused_bucket(python: Path, tmp_path: Path) -> None:
-    project = Project(python, tmp_path, POSTGRES)
+def test_bucket_needs_no_overlay(python: Path, tmp_path: Path) -> None:
+    project = Project(python, tmp_path, POSTGRES + "AWS_LOCATION = 'other'")
+    project.environment["UPLOADS_S3_OPTIONS"] = '{"bucket_name": "shop"}'
+    settings = project.settings()
+    assert settings["STORAGES"]["default"]["BACKEND"] == "bulkhead_storage.Storage"
+    assert settings["STORAGES"]["staticfiles"]["BACKEND"].startswith("django.")
+    assert settings["UPLOADS_INHERIT_AWS_SETTINGS"] is False
+    assert project.problems() == set()
+
+
+@pytest.mark.parametrize("backend", ["bulkhead_storage.Storage", "shop.Subclass", "storages.backends.s3.S3"])
+def test_storage_that_the_settings_name_is_kept(python: Path, tmp_path: Path, backend: str) -> None:
+    storages = {"default": {"BACKEND": backend, "OPTIONS": {"location": "own"}}}
+    project = Project(python, tmp_path, f"STORAGES = {storages}")
     project.environment["UPLOADS_S3_OPTIONS"] = "{}"
-    assert project.problems() == {("uploads", "STORAGES.default")}
+    settings = project.settings()
+    assert settings["STORAGES"] == storages
+    assert "UPLOADS_INHERIT_AWS_SETTINGS" not in settings
 
 
 def test_an_entry_point_that_forces_its_settings_gets_the_overlay(python: Path, tmp_path: Path) -> None:
@@ -337,18 +355,16 @@ CACHES = {"default": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"
     assert project.problems() == set()
 
 
-def test_only_a_strict_description_is_refused_and_it_can_waive() -> None:
+def test_problems_stop_a_deploy_unless_they_are_waived() -> None:
     problems = [
         {"check": "debug", "setting": "DEBUG", "message": "DEBUG is on"},
         {"check": "localhost", "setting": "CACHES.default.LOCATION", "message": "the cache is local"},
     ]
     lines: list[str] = []
-    judge(Checks(), "app1", problems, lines.append)
-    assert lines[0].startswith("WARNING")
     with pytest.raises(RefusedError, match="localhost: the cache is local") as refusal:
-        judge(Checks(strict=True, waive=("debug", "CACHE")), "app1", problems, lines.append)
+        judge(Checks(waive=("debug", "CACHE")), "app1", problems, lines.append)
     assert "DEBUG" not in refusal.value.message
-    judge(Checks(strict=True, waive=("debug", "CACHES.default")), "app1", problems, lines.append)
+    judge(Checks(waive=("debug", "CACHES.default")), "app1", problems, lines.append)
 
 
 def test_own_database_url_is_used_without_the_clusters_ca(python, tmp_path):

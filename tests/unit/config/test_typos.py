@@ -2,6 +2,8 @@
 
 import pytest
 
+from bulkhead.config import project_file
+from bulkhead.preflight.obsolete import obsolete
 from bulkhead.preflight.typos import typos
 
 
@@ -29,3 +31,17 @@ from bulkhead.preflight.typos import typos
 def test_typos_are_found(tmp_path, name, text, expected):
     (tmp_path / name).write_text(text)
     assert [problem.value for problem in typos([tmp_path / name], ())] == expected
+
+
+def test_obsolete_lines_are_named_with_their_place(tmp_path, monkeypatch):
+    monkeypatch.setattr(project_file, "project", lambda: tmp_path)
+    (tmp_path / "bulkhead.toml").write_text("strict = true")
+    file = tmp_path / "application.yml"
+    checks = "{strict: true, version: 3, waive: [mail, unconfirmed_tasks]}"
+    file.write_text(f"application:\n  checks: {checks}\nown: {{checks: {{version: 1}}}}")
+    assert [(problem.where, problem.value) for problem in obsolete([file])] == [
+        ("bulkhead.toml", "strict"),
+        (f"{file}:2", "checks.strict"),
+        (f"{file}:2", "checks.version"),
+        (f"{file}:2", "the waiver unconfirmed_tasks"),
+    ]

@@ -99,6 +99,12 @@ def test_packages_without_wheels_are_built_from_their_hashed_sources(builder, sh
     assert any("Added gunicorn" in line for line in output)
 
 
+def test_every_python_process_of_a_release_loads_bulkheads_module(builder, shop):
+    write(shop, {"requirements.txt": "", "versions.py": "import sys; sys.modules['bulkhead_startup']"})
+    release, _ = build(builder, shop)
+    assert any(path.endswith("/site-packages/bulkhead_storage.py") for path in content(release))
+
+
 def lock_of(builder, source, monkeypatch, **parts):
     """The lock that a release of the source would be built from."""
     with monkeypatch.context() as changed:
@@ -368,16 +374,14 @@ def test_hashed_package_is_requested_only_from_the_extra_index_that_has_it(
     write(shop, {"requirements.txt": option + pin(private) + pin(public)})
     secrets = {"PIP_INDEX_URL": f"http://{USER}:{quote(PASSWORD, safe='')}@{server}/public/"}
     secrets |= {} if option else {"PIP_EXTRA_INDEX_URL": index}
-    release, _ = build(builder, shop, "smallshelf", "tinyshelf", secrets=secrets, checks={"version": 3})
+    release, _ = build(builder, shop, "smallshelf", "tinyshelf", secrets=secrets)
     assert imported(release) == f"smallshelf 1.{len(place)} tinyshelf 1.0"
     assert "/public/tinyshelf/" in requested
     assert "/public/smallshelf/" not in requested
 
 
 @only_long
-def test_extra_index_that_cannot_be_read_stops_only_a_new_project(
-    builder, shop, tmp_path, server, monkeypatch
-):
+def test_extra_index_that_cannot_be_read_stops_the_build(builder, shop, tmp_path, server, monkeypatch):
     requested = []
     monkeypatch.setattr(Index, "log_request", lambda self, *_: requested.append(self.path))
     public = sdist(tmp_path / "served/public/tinyshelf", "tinyshelf", "1.77")
@@ -386,10 +390,8 @@ def test_extra_index_that_cannot_be_read_stops_only_a_new_project(
     write(shop, {"requirements.txt": f"--extra-index-url {index}\n{pin(public)}"})
     secrets = {"PIP_INDEX_URL": f"http://{USER}:{quote(PASSWORD, safe='')}@{server}/public/"}
     with pytest.raises(FailedError, match=rf"{index} \(HTTP Error 401"):
-        build(builder, shop, "tinyshelf", secrets=secrets, checks={"version": 3})
+        build(builder, shop, "tinyshelf", secrets=secrets)
     assert "/public/tinyshelf/" not in requested
-    release, _ = build(builder, shop, "tinyshelf", secrets=secrets, checks={"version": 2})
-    assert imported(release) == "tinyshelf 1.77"
 
 
 def test_syntax_errors_do_not_fail_the_build(tmp_path):

@@ -34,7 +34,7 @@ def index():
 
 def is_private(server, url, *options, **environment):
     threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-    lock = Lock((f"--extra-index-url {url}", *options), (LINE,), strict_indexes=True)
+    lock = Lock((f"--extra-index-url {url}", *options), (LINE,))
     return origins.with_origins(lock, {"NETRC": "/dev/null", **environment}) == [f"{LINE}{ORIGIN}{url}"]
 
 

@@ -1,49 +1,27 @@
-"""A release gets the current storage and Celery modules, whatever copy its project has."""
+"""A release has Bulkhead's own modules, and its project no copy of them."""
 
 import pytest
 
 from bulkhead.config.description.application import Application
-from bulkhead.config.places import FILES
+from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.build import inputs, modules
+from bulkhead.operations.releases.manifest import Platform
 from tests.sources import write
 
-STORAGE = FILES / "examples/hello/bulkhead_storage.py"
-OLD = (FILES / "tests/unit/uploads/storage-0.4.0.txt").read_text()
-SETTINGS = {"src/bulkhead_settings.py": "BACKEND = 'bulkhead_storage.Storage'"}
-COPY = "src/bulkhead_storage.py"
+DESCRIPTION = {"name": "shop", "wsgi": "shop:app", "source": "shop", "overlay": "overlay"}
 
 
-@pytest.fixture(autouse=True)
-def project(tmp_path, monkeypatch):
+@pytest.mark.parametrize("place", ["shop", "overlay"])
+def test_copy_of_the_storage_class_is_refused(tmp_path, monkeypatch, place):
     monkeypatch.setattr(inputs.places, "project", lambda: tmp_path)
+    write(tmp_path, {"shop/requirements.txt": "", "overlay/a.py": "", f"{place}/src/bulkhead_storage.py": ""})
+    with pytest.raises(SettingsError, match=f"src/bulkhead_storage.py in {tmp_path / place} ") as error:
+        inputs.read(Application.model_validate(DESCRIPTION | {"source": f"{tmp_path}/shop"}))
+    assert "subclass" in error.value.hint
 
 
-def release_files(root, overlay):
-    """What the release's id is computed from."""
-    write(root / "shop", {"requirements.txt": "django"})
-    write(root / "overlay", overlay)
-    description = {"name": "shop", "wsgi": "shop:app", "source": f"{root}/shop", "overlay": "overlay"}
-    return inputs.read(Application.model_validate(description)).files
-
-
-@pytest.mark.parametrize(
-    "copy",
-    [{}, {COPY: OLD}, {COPY: OLD.replace("\n", "\r\n")}, {COPY: STORAGE.read_text()}],
-    ids=["none", "0.4.0", "crlf", "current"],
-)
-def test_release_has_the_current_storage(tmp_path, copy):
-    files = release_files(tmp_path, SETTINGS | copy)
-    assert [file.content for file in files if file.path == COPY] == [STORAGE.read_bytes()]
-    assert not modules.warnings(files), f"Add {modules._digest(STORAGE.read_bytes())} to _STORAGE_DIGESTS."
-
-
-def test_edited_copy_is_kept_with_a_warning(tmp_path):
-    edited = OLD + "    location = 'own'\n"
-    files = release_files(tmp_path, SETTINGS | {COPY: edited})
-    assert [file.content.decode() for file in files if file.path == COPY] == [edited]
-    assert COPY in modules.warnings(files)[0]
-
-
-def test_only_named_modules_are_added(tmp_path):
-    files = release_files(tmp_path, {"shop/settings.py": "import bulkhead_celery"})
-    assert [file.path for file in files] == ["bulkhead_celery.py", "requirements.txt", "shop/settings.py"]
+def test_changed_module_gives_a_new_release(monkeypatch):
+    arguments = (Application.model_validate(DESCRIPTION), [], Platform("cp313", "debian-13"))
+    before = inputs.release_id(*arguments)
+    monkeypatch.setattr(modules, "files", lambda: {"bulkhead_storage.py": ""})
+    assert inputs.release_id(*arguments) != before

@@ -171,23 +171,13 @@ def test_a_url_that_asks_for_a_password(monkeypatch):
     assert "write the slash as %2F" in unclear
 
 
-NEW = {"checks": {"version": 3}}
-
-
-def test_env_file_of_a_new_project_lacks_the_clusters_variables(tmp_path):
+def test_env_file_lacks_the_clusters_variables(tmp_path):
     kept = "# keep\r\nMODE=sandbox\r\n"
     text = f'export DATABASE_NAME=dev\r\nTOKEN="a\r\nb"\r\n{kept}'
     write(tmp_path, {"requirements.txt": "", ".env.example": "TOKEN=\n"})
     (tmp_path / ".env").write_bytes(text.encode())
-
-    def contents(**parts):
-        files = {
-            file.path: file.content.decode() for file in read(tmp_path, secrets=["TOKEN"], **parts).files
-        }
-        return files[".env"], files[".env.example"]
-
-    assert contents(**NEW) == (kept, "TOKEN=\n")
-    assert contents() == (text, "TOKEN=\n")
+    files = {file.path: file.content.decode() for file in read(tmp_path, secrets=["TOKEN"]).files}
+    assert (files[".env"], files[".env.example"]) == (kept, "TOKEN=\n")
 
 
 def test_ignored_files_outside_of_a_work_tree_are_named(tmp_path):
@@ -210,7 +200,8 @@ def test_ignored_files_outside_of_a_work_tree_are_named(tmp_path):
 )
 def test_private_packages_need_a_lock(tmp_path, table, is_private):
     write(tmp_path, {"pyproject.toml": f'[project]\ndependencies = ["Acme-Billing>=2"]\n{table}\n'})
-    assert bool(read(tmp_path).warnings) == is_private
     if is_private:
         with pytest.raises(SettingsError, match="uv lock"):
-            read(tmp_path, **NEW)
+            read(tmp_path)
+    else:
+        assert not read(tmp_path).warnings

@@ -8,7 +8,7 @@ import pytest
 from tests import loopback
 from tests.scenario import only_long
 from tests.unit.config.test_app_check import findings
-from tests.unit.config.test_overlay import Project
+from tests.unit.config.test_overlay import Project, as_release
 from tests.unit.uploads.test_storage_class import HERE
 from tests.unit.uploads.test_storage_class import options as options
 
@@ -30,7 +30,8 @@ class WagtailSite(Project):
 
 def test_wagtail_site_and_libraries_work_on_a_disk_and_in_a_bucket(options, tmp_path):
     requirements = ("tests/unit/uploads/requirements.txt", "templates/uploads-requirements.txt")
-    site = WagtailSite(loopback.virtualenv(tmp_path / "venv", *requirements), tmp_path).inspect()
+    python = as_release(loopback.virtualenv(tmp_path / "venv", *requirements))
+    site = WagtailSite(python, tmp_path).inspect()
     del site.environment["CACHE_URL"]
     overlay = site.root / "bulkhead_settings.py"
     generated = overlay.read_text()

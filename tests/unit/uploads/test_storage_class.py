@@ -8,12 +8,11 @@ from pathlib import Path
 import pytest
 
 from bulkhead.config import uploads
-from bulkhead.config.places import FILES
 from bulkhead.node.object_stores import bucket
 from tests import loopback
 from tests.scenario import only_long
+from tests.unit.config.test_overlay import as_release
 
-STORAGE = FILES / "examples/hello/bulkhead_storage.py"
 pytestmark = pytest.mark.real_programs
 
 HERE = Path(__file__).parent
@@ -30,8 +29,7 @@ def options(tmp_path):
 @pytest.fixture
 def django(options, tmp_path):
     requirements = ("tests/django-requirements.txt", "templates/uploads-requirements.txt")
-    python = loopback.virtualenv(tmp_path / "venv", *requirements)
-    shutil.copy(STORAGE, tmp_path)
+    python = as_release(loopback.virtualenv(tmp_path / "venv", *requirements))
     shutil.copy(HERE / "storage_cases.py", tmp_path)
     shutil.copy(HERE / "storage-0.4.0.txt", tmp_path / "old_storage.py")
     environment = {"UPLOADS_S3_OPTIONS": json.dumps(options), "AWS_EC2_METADATA_DISABLED": "true"}

@@ -26,10 +26,6 @@ def origin(url: str) -> str:
     return f"{ORIGIN}{url.rstrip('/')}" if "://" in url and options([url]) else ""
 
 
-def without_origins(lock: str) -> str:
-    return "".join(f"{line.partition(ORIGIN)[0]}\n" for line in lock.splitlines())
-
-
 @cache
 def _public() -> str:
     """Returns uv's default index."""

@@ -13,10 +13,9 @@ from pathlib import Path
 
 from bulkhead.config import places
 from bulkhead.config.description.application import Application
-from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.errors import SettingsError
 from bulkhead.node import build_release
-from bulkhead.operations.releases.build import indexes, local_files, modules, requirements, source
+from bulkhead.operations.releases.build import local_files, modules, requirements, source
 from bulkhead.operations.releases.build.requirements import Requirements
 from bulkhead.operations.releases.build.source import Source, SourceFile, source_files
 from bulkhead.operations.releases.manifest import Platform
@@ -43,25 +42,12 @@ def read(application: Application, revision: str = "", varying: Collection[str] 
             if path not in files and not (opened.root / path).is_relative_to(opened.project):
                 files |= {file.path: file for file in _below(opened, path)}
         warnings = local_files.ignored_warnings(opened, list(files.values()))
-        try:
-            requirements.require_locked_sources(required)
-        except SettingsError as error:
-            if application.checks.version >= 3:
-                raise
-            warnings.append(f"WARNING: {error.message} {error.hint}")
-        if application.checks.version >= 3:
-            given = {
-                *PROVIDED,
-                *application.environment,
-                *application.secrets,
-                *application.aliases,
-                *varying,
-            }
-            files = {path: local_files.without_variables(file, given) for path, file in files.items()}
-        elif lock := required.lock:  # their builders may be unable to reach the index that the lock names
-            required = replace(required, lock=lambda python: indexes.without_origins(lock(python)))
+        requirements.require_locked_sources(required)
+        modules.refuse_copies(files, opened.name)
+        given = local_files.cluster_variables(application, varying)
+        files = {path: local_files.without_variables(file, given) for path, file in files.items()}
         files |= {file.path: file for file in _added(application, opened.directory)}
-        in_order = modules.completed(list(files.values()), opened.directory)
+        in_order = [files[path] for path in sorted(files)]
         return Inputs(in_order, opened.directory, opened.commit, required, warnings)
 
 
@@ -75,7 +61,9 @@ def _added(application: Application, directory: str) -> list[SourceFile]:
             f"The application's overlay {overlay} is not a directory.",
             hint="Correct application.overlay in the inventory, or remove it.",
         )
-    return [replace(file, path=os.path.join(directory, file.path)) for file in source_files(overlay)]
+    files = source_files(overlay)
+    modules.refuse_copies((file.path for file in files), str(overlay))
+    return [replace(file, path=os.path.join(directory, file.path)) for file in files]
 
 
 def _below(opened: Source, path: str) -> list[SourceFile]:
@@ -108,6 +96,7 @@ def release_id(
         "packages": debian_packages(application),
         "writable": sorted(application.links),
         "platform": asdict(platform),
+        "modules": modules.files(),
         # A change of the build program may change the result.
         "build_program": [
             hashlib.sha256(file.read_bytes()).hexdigest() for file in sorted(BUILD_PROGRAM.glob("*.py"))

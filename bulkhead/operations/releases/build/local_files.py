@@ -12,10 +12,17 @@ from dataclasses import replace
 
 from dotenv.parser import parse_stream
 
+from bulkhead.config.description.application import Application
+from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.config.problem import listed
 from bulkhead.node.app_check.variables import is_env_file
 from bulkhead.operations.releases.build import git
 from bulkhead.operations.releases.build.source import Source, SourceFile
+
+
+def cluster_variables(application: Application, varying: Collection[str]) -> set[str]:
+    """The variables that Bulkhead or the description sets. `varying`: those of `application_environment`."""
+    return {*PROVIDED, *application.environment, *application.secrets, *application.aliases, *varying}
 
 
 def without_variables(file: SourceFile, names: Collection[str]) -> SourceFile:

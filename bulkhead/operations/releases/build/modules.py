@@ -1,48 +1,30 @@
-"""Adds Bulkhead's own modules to a source that names them, so that their fixes arrive with a deploy."""
+"""Bulkhead's own modules, which the builder installs in the virtual environment of every release."""
 
 from __future__ import annotations
 
-import hashlib
 import posixpath
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Iterable
 
 from bulkhead.config.places import FILES
-from bulkhead.operations.releases.build.source import SourceFile
+from bulkhead.errors import SettingsError
 
-_STORAGE = FILES / "examples/hello/bulkhead_storage.py"
-_CELERY = FILES / "templates/bulkhead_celery.py"
-# Each released version of the storage, because projects have copies. The last is the current one.
-_STORAGE_DIGESTS = ("b9f41c3024f2fda1", "49422e53dddebfa4")
+STARTUP_FILE = "bulkhead.pth"  # Python runs its imports when it starts
+_STORAGE = "bulkhead_storage.py"
 
 
-def completed(files: Sequence[SourceFile], directory: str) -> list[SourceFile]:
-    """Returns the files with the current modules, sorted by path. `directory`: the project's."""
-    unedited = [file for file in _named(files, _STORAGE.name) if _digest(file.content) in _STORAGE_DIGESTS]
-    files = [replace(file, content=_STORAGE.read_bytes()) if file in unedited else file for file in files]
-    sources = [file.content for file in files if file.path.endswith(".py")]
-    homes = {posixpath.dirname(file.path) for file in _named(files, "bulkhead_settings.py")} or {directory}
-    for module in (_STORAGE, _CELERY):
-        if not _named(files, module.name) and any(module.stem.encode() in source for source in sources):
-            files += [
-                SourceFile(posixpath.join(home, module.name), "f", module.read_bytes()) for home in homes
-            ]
-    return sorted(files, key=lambda file: file.path)
+def files() -> dict[str, str]:
+    """Returns their texts by file name."""
+    names = ("bulkhead_startup.py", "bulkhead_celery.py", _STORAGE)
+    texts = {name: (FILES / "templates" / name).read_text() for name in names}
+    return {**texts, STARTUP_FILE: "import bulkhead_startup\n"}
 
 
-def warnings(files: Sequence[SourceFile]) -> list[str]:
-    return [
-        f"WARNING: {file.path} was edited, so Bulkhead does not update it. Simultaneous uploads with one "
-        "name may overwrite each other. Move your changes to a subclass, and delete the file (docs/files.md)."
-        for file in _named(files, _STORAGE.name)
-        if file.mode != "l" and _digest(file.content) not in _STORAGE_DIGESTS
-    ]
-
-
-def _named(files: Sequence[SourceFile], name: str) -> list[SourceFile]:
-    return [file for file in files if posixpath.basename(file.path) == name]
-
-
-def _digest(content: bytes) -> str:
-    """Ignores what formatters and Git change: white space, and the kind of quotes."""
-    return hashlib.sha256(b"".join(content.replace(b"'", b'"').split())).hexdigest()[:16]
+def refuse_copies(paths: Iterable[str], place: str) -> None:
+    """A copy would hide Bulkhead's module, and miss its fixes. `place`: where the paths are, for messages."""
+    for path in paths:
+        if posixpath.basename(path) == _STORAGE:
+            raise SettingsError(
+                f"{path} in {place} is a copy of Bulkhead's storage class, which every release already has.",
+                hint="Delete the file. If you have edited it, move your changes to a subclass of "
+                "bulkhead_storage.Storage in another module, and name that in STORAGES (docs/files.md).",
+            )

@@ -111,8 +111,6 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
             say(f"Locked them in {file}. Releases with the same requirements reuse this lock.")
         lock, resolved_lock = file.read_text(), file.name
     has_bucket = bool(inventory.variables.get("uploads_s3") or inventory.hosts("object_stores"))
-    for warning in modules.warnings(build_inputs.files) if has_bucket else ():
-        say(warning)
     lock, notes = additions.completed(lock, has_bucket=has_bucket)
     release = release_id(application, build_inputs.files, platform, lock, bundled)
     fetch(inventory, release)
@@ -134,7 +132,7 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
         "frontends": [frontend.model_dump() for frontend in application.frontends],
         "directory": build_inputs.directory,
         "lock": lock,
-        "strict_indexes": application.checks.version >= 3,
+        "modules": modules.files(),
         "debian": inputs.debian_packages(application),
         "placeholders": placeholders(application, varying),
         "writable": sorted(application.links),

@@ -16,7 +16,7 @@ HINTS = {
     "secret_key": "Add a name to application.secrets, and set the key from os.environ in the overlay.",
     "overlay": "Use os.environ.setdefault in the project, or run `bulkhead app.inspect` again.",
     "localhost": "Use DATABASE_URL, CACHE_URL, JOB_QUEUE_URL or CELERY_BROKER_URL in the overlay.",
-    "uploads": "Set STORAGES from UPLOADS_S3_OPTIONS in the overlay (docs/files.md).",
+    "uploads": "In the overlay: UPLOADS_REPLACE_STORAGE = True",
     "load": "Fix the cause, or add the missing setting to the description.",
 }
 MAX_BRIEF_WARNINGS = 10
@@ -35,11 +35,7 @@ def judge(
     unique = {problem["message"]: problem for problem in problems}.values()
     remaining = [problem for problem in unique if not checks.waives(problem["check"], problem["setting"])]
     empty = [problem["setting"] for problem in remaining if problem["check"] == "empty"]
-    errors = [
-        problem
-        for problem in remaining
-        if checks.blocks(problem["check"], is_certain=problem.get("is_certain", True))
-    ]
+    errors = [problem for problem in remaining if problem.get("is_certain", True)]
     warnings = [problem for problem in remaining if problem not in errors and problem["check"] != "empty"]
     lines = []
     if warnings:

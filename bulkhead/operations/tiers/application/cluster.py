@@ -30,7 +30,7 @@ from bulkhead.operations.tiers.app_servers.drain import (
     RealPools,
 )
 from bulkhead.operations.tiers.app_servers.pools import ServerPool
-from bulkhead.operations.tiers.application import checks
+from bulkhead.operations.tiers.application import checks, live_settings
 from bulkhead.operations.tiers.application.facts import application_hosts
 from bulkhead.operations.tiers.application.hosts import Target
 from bulkhead.status.outside import public_name, public_names
@@ -132,6 +132,7 @@ class RealDeployCluster(RealPools):
 
     def check(self, host: str, release: str, say: Callable[[str], None]) -> None:
         """Raises RefusedError if a problem of the settings blocks the deploy."""
+        live_settings.require_accepted(self._inventory, self._connections, self._inventory.host(host))
         if host in self._settings:
             checks.judge(
                 self._application.checks,

@@ -14,6 +14,7 @@ application:
     - [python, -m, django, collectstatic, --noinput]
   migrate: [python, -m, django, migrate, --noinput]
   storage: [python, manage.py, forge_repositories]
+  hold_reads: false
   health: {live: /livez, ready: /readyz}
   pools:
     web:

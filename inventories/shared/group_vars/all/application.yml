@@ -30,6 +30,8 @@ application:
   migrate: [python, -m, django, migrate, --noinput]
   # Command that lists repositories and moves them between volumes (docs/repositories.md).
   storage: [python, manage.py, forge_repositories]
+  # During a database failover, it serves reads from the standbys, so they need not wait.
+  hold_reads: false
   health:
     # Returns 200 while the process works, whatever the state of other services.
     live: /livez

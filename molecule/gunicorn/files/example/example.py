@@ -9,7 +9,7 @@ import time
 from urllib.parse import parse_qs, quote
 
 HERE = pathlib.Path(__file__).parent
-if "EXAMPLE_CRASH" in os.environ:
+if "EXAMPLE_CRASH" in os.environ and "gunicorn" in sys.modules:  # so that it passes the checks
     raise RuntimeError("this setting breaks the application")
 LEAKED = []
 while (HERE / "leaks").exists():

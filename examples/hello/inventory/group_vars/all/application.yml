@@ -11,6 +11,7 @@ application:
   build: [[python, manage.py, collectstatic, --noinput]]
   migrate: [python, manage.py, migrate, --noinput]
   health: {live: /livez, ready: /readyz}
+  hold_reads: false  # it reads from the standbys during a failover
   media: {volume: uploads, optional: true}
   queues: {default: {}}
   schedules:

@@ -1,9 +1,7 @@
-import json
 import os
 from pathlib import Path
 
 import dj_database_url
-from django.conf.global_settings import STORAGES
 
 BASE_DIR = Path(__file__).resolve().parent.parent
 SECRET_KEY = os.environ["SECRET_KEY"]
@@ -19,8 +17,6 @@ INSTALLED_APPS = ["board"]
 ROOT_URLCONF = "board.urls"
 MEDIA_ROOT = BASE_DIR / "media"
 MEDIA_URL = "/media/"
-if options := os.environ.get("UPLOADS_S3_OPTIONS"):
-    STORAGES["default"] = {"BACKEND": "storages.backends.s3.S3Storage", "OPTIONS": json.loads(options)}
 LOGGING = {
     "version": 1,
     "disable_existing_loggers": False,

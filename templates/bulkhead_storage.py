@@ -1,6 +1,6 @@
 """Django's storage for a bucket, which treats names as a disk does (docs/files.md).
 
-A deploy adds this module to the release, and updates a copy unless it was edited. Subclass it instead.
+Every release has this module. To change its behaviour, subclass it: a deploy refuses a copy.
 """
 
 from __future__ import annotations
@@ -275,7 +275,7 @@ class _ClaimedFile:
 
 
 def _inherits() -> bool:
-    """Older overlays lack this setting, and their files may be below AWS_LOCATION."""
+    """Settings that name this class themselves may have files below AWS_LOCATION."""
     return bool(getattr(settings, "UPLOADS_INHERIT_AWS_SETTINGS", True))
 
 

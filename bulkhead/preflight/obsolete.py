@@ -1,0 +1,35 @@
+"""Lines of a project that have no effect any more."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+import yaml
+
+from bulkhead.config import project_file
+from bulkhead.config.description.checks import OBSOLETE_FIELDS, OBSOLETE_WAIVERS
+from bulkhead.config.problem import Problem
+from bulkhead.preflight.typos import is_variable, keys_in
+
+VARIABLES: tuple[str, ...] = ()
+
+
+def obsolete(files: Iterable[Path]) -> Iterator[Problem]:
+    """`files`: those of the inventory."""
+    if "strict" in project_file.read():
+        yield _problem(project_file.NAME, "strict")
+    for file in files:
+        for parents, key, value, _ in keys_in(file.read_text(errors="replace")):
+            where, in_checks = f"{file}:{key.start_mark.line + 1}", parents[-2:] == ("application", "checks")
+            if key.value in VARIABLES and is_variable(file, parents):
+                yield _problem(where, key.value)
+            elif in_checks and key.value in OBSOLETE_FIELDS:
+                yield _problem(where, f"checks.{key.value}")
+            elif in_checks and isinstance(value, yaml.SequenceNode):
+                waivers = (item.value for item in value.value if item.value in OBSOLETE_WAIVERS)
+                yield from (_problem(where, f"the waiver {waiver}") for waiver in waivers)
+
+
+def _problem(where: str, name: str) -> Problem:
+    return Problem(where, f"{name} has no effect", name, "Delete it.")

@@ -1,0 +1,75 @@
+"""Applies Bulkhead's defaults to Celery and Django, in every Python process of a release.
+
+The release's `bulkhead.pth` imports this module when Python starts. It imports neither library itself: each
+is adapted when the application imports it.
+"""
+
+from __future__ import annotations
+
+import importlib
+import os
+import sys
+from importlib.machinery import ModuleSpec, PathFinder
+from types import ModuleType
+
+_ON_DISK = (
+    "django.core.files.storage.FileSystemStorage",
+    "django.core.files.storage.filesystem.FileSystemStorage",
+)
+_STORAGE = "bulkhead_storage.Storage"
+
+
+def _use_bucket(settings: object) -> None:
+    """Makes the environment's bucket the default storage, unless the project has chosen another class."""
+    options, values = os.environ.get("UPLOADS_S3_OPTIONS"), vars(settings)
+    if not options:
+        return
+    import json
+
+    storages = values.get("STORAGES", {})
+    backend = storages.get("default", {}).get("BACKEND", _ON_DISK[0])
+    # Before Django 5.1, this setting takes precedence. Later versions ignore it.
+    has_plain_setting = sys.modules["django"].VERSION < (5, 1)
+    if has_plain_setting and ("DEFAULT_FILE_STORAGE" in values["_explicit_settings"] or not storages):
+        backend = values["DEFAULT_FILE_STORAGE"]
+    if backend not in _ON_DISK and not values.get("UPLOADS_REPLACE_STORAGE"):
+        return
+    values["STORAGES"] = {**storages, "default": {"BACKEND": _STORAGE, "OPTIONS": json.loads(options)}}
+    values.setdefault("UPLOADS_INHERIT_AWS_SETTINGS", False)  # the project's are for another bucket
+    if has_plain_setting:
+        values["DEFAULT_FILE_STORAGE"] = _STORAGE
+        values["_explicit_settings"].discard("DEFAULT_FILE_STORAGE")
+
+
+def _adapt_settings(conf: ModuleType) -> None:
+    load = conf.Settings.__init__
+
+    def load_with_defaults(settings: object, *args: object, **kwargs: object) -> None:
+        load(settings, *args, **kwargs)
+        _use_bucket(settings)
+
+    conf.Settings.__init__ = load_with_defaults
+
+
+_AFTER_IMPORT = {
+    "django.conf": _adapt_settings,
+    "celery.app.base": lambda _module: importlib.import_module("bulkhead_celery"),
+}
+
+
+class _Finder:
+    @staticmethod
+    def find_spec(name: str, path: list[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        spec = PathFinder.find_spec(name, path, target) if name in _AFTER_IMPORT else None
+        if spec and spec.loader:
+            execute = spec.loader.exec_module
+
+            def execute_and_adapt(module: ModuleType) -> None:
+                execute(module)
+                _AFTER_IMPORT[name](module)
+
+            spec.loader.exec_module = execute_and_adapt
+        return spec
+
+
+sys.meta_path.insert(0, _Finder)
