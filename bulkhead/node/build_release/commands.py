@@ -1,7 +1,6 @@
 """Builds one release: an archive of the application, its Python environment and the build output.
 
-    build-release platform                 the platform that this host builds for, as JSON
-    build-release about                    the same, with the newest order format that this program reads
+    build-release about                    the platform and Python that this host builds for, as JSON
     build-release python < order.json      the full version of the order's Python
     build-release lock < order.json        the lock for requirements without hashes, on standard output
     build-release build < order.json       builds; progress on standard error, the manifest on standard output
@@ -28,10 +27,6 @@ from bulkhead.node.disks.budget import deploy_reserve_bytes, require_reserve, wa
 from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
 
-# Orders of 0.1.0 are format 1: `requirements` is a file with hashes. Format 3 added `python` and
-# `frontends`.
-FORMAT = 3
-
 
 def main(arguments: list[str]) -> int:
     os.umask(0o022)
@@ -45,10 +40,8 @@ def main(arguments: list[str]) -> int:
 
 def act(arguments: list[str]) -> None:
     match arguments:
-        case ["platform"]:
-            print(json.dumps(this_platform()))
         case ["about"]:
-            print(json.dumps({**this_platform(), "python": platform.python_version(), "format": FORMAT}))
+            print(json.dumps({**this_platform(), "python": platform.python_version()}))
         case ["python"]:
             print(python_version(order()))
         case ["lock"]:
@@ -60,7 +53,7 @@ def act(arguments: list[str]) -> None:
             print(json.dumps(manifest))
             say(f"built in {time.monotonic() - started:.1f} s")
         case _:
-            raise Refusal("run `build-release platform` or `build-release build < order.json`")
+            raise Refusal("run `build-release about` or `build-release build < order.json`")
 
 
 def _require_disk_space() -> None:
@@ -70,9 +63,4 @@ def _require_disk_space() -> None:
 
 def order() -> Mapping[str, Any]:
     request: Mapping[str, Any] = json.load(sys.stdin)
-    if request.get("format", 1) > FORMAT:
-        raise Refusal(
-            f"the order is from a newer Bulkhead (format {request['format']}; this program reads {FORMAT}). "
-            "Install that version here: bulkhead converge builders"
-        )
     return request

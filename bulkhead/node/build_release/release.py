@@ -7,7 +7,7 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -164,14 +164,10 @@ def _install(
 ) -> list[str]:
     """Installs the packages and returns notes for the operator."""
     debian, secrets = order.get("debian", []), order.get("secrets", {})
-    text, credentials = separated(order.get("lock", ""), secrets)
+    text, credentials = separated(order["lock"], secrets)
     locked = locks.parse(text)
     key = [*locked.options, *locked.hashed, *locked.direct, *debian]
-    if "lock" not in order:  # from 0.1.0
-        file = source / order["requirements"]
-        locked, key = locks.Lock(hashed=(f"--requirement {file}",)), list(_texts(file))
-    else:
-        (target.parent / "requirements.txt").write_text(text)
+    (target.parent / "requirements.txt").write_text(text)
     with_secrets = access(secrets, credentials, environment)
     _clear_stale_wheels(home, debian)
     python = interpreter.chosen(home, order.get("python", ""), with_secrets)
@@ -179,14 +175,6 @@ def _install(
     interpreter.bundle(python, target.parent, environment)
     packages.install_directories(home, locked, source, target, order["id"], with_secrets, python)
     return packages.check(home, target, environment, None if locked.directories else cached, python)
-
-
-def _texts(requirements: Path) -> Iterator[str]:
-    """The text of the file, and of all that it includes; pip reports a missing one."""
-    text = requirements.read_text() if requirements.exists() else ""
-    yield text
-    for name in re.findall(r"^\s*(?:-r|-c|--requirement|--constraint)[ =]*(\S+)", text, re.MULTILINE):
-        yield from _texts(requirements.parent / name)
 
 
 def _clear_stale_wheels(home: Path, debian: Sequence[str]) -> None:

@@ -15,7 +15,7 @@ from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Host, Inventory, store_of
 from bulkhead.config.sources.ansible_values import resolved
 from bulkhead.config.tiers import tiers_of
-from bulkhead.errors import CommandError, HostError, SettingsError, UnreachableError
+from bulkhead.errors import HostError, SettingsError, UnreachableError
 from bulkhead.node.credentials import is_ambiguous
 from bulkhead.operations.releases.build import additions, inputs, modules, unit
 from bulkhead.operations.releases.build.inputs import Inputs, lock_key, release_id, source_archive
@@ -31,8 +31,6 @@ from bulkhead.operations.releases.store.shared import fetch, share
 
 ON_BUILDER = Program("build-release")
 BUILD_TIMEOUT_SECONDS = 3600  # the first build of packages without wheels can take most of it
-FORMAT = 2  # of build requests, which bulkhead/node/build_release/commands.py reads
-RUNTIMES_FORMAT = 3  # of requests with `python` or `frontends`
 
 
 def builder_of(inventory: Inventory) -> Host:
@@ -58,25 +56,17 @@ def _reachable_builder(inventory: Inventory, connections: Connections, say: Say)
     return first
 
 
-def _about(connections: Connections, builder: Host, needed_format: int = FORMAT) -> tuple[Platform, str]:
+def _about(connections: Connections, builder: Host) -> tuple[Platform, str]:
     """Returns the builder's platform and Python version."""
     try:
         about = ON_BUILDER.json(connections, builder, "about")
     except HostError as error:
         reason = f"the builder did not report its platform: {error.reason}"
-        if isinstance(error, CommandError) and "type `build-release" in error.output:
-            reason = "its build program is older than this version of Bulkhead."
         if isinstance(error, UnreachableError):
             error.hint += (
                 "\n  Or add another host to `builders`, and run: bulkhead converge builders --limit HOST"
             )
         raise HostError(builder.name, reason, hint=error.hint or "Run: bulkhead converge builders") from None
-    if about["format"] < needed_format:
-        raise HostError(
-            builder.name,
-            "its build program is older than this version of Bulkhead.",
-            hint="Run: bulkhead converge builders",
-        )
     return Platform(about["python_abi"], about["system"]), about["python"]
 
 
@@ -90,9 +80,8 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
     )
     for warning in build_inputs.warnings:
         say(warning)
-    needed_format = RUNTIMES_FORMAT if application.python or application.frontends else FORMAT
-    common = {"format": needed_format, "python": application.python or "", "secrets": secrets}
-    platform, python = _about(connections, builder, needed_format)
+    common = {"python": application.python or "", "secrets": secrets}
+    platform, python = _about(connections, builder)
     bundled = ""  # the Python version that the release bundles, if it is not the builder's
     if application.python and not f"{python}.".startswith(f"{application.python}."):
         problem = f"Python {application.python} could not be installed"
@@ -200,14 +189,14 @@ def build(
     store: Path,
     say: Say,
     *,
-    order: Mapping[str, Any] | None = None,
+    order: Mapping[str, Any],
     commit: str = "",
     lock: str = "",
     shares_host: bool = False,
 ) -> Release:
     """Builds a release and adds it to the store.
 
-    `order`: more fields for the builder's request. Without them, the requirements must have hashes.
+    `order`: more fields for the builder's request.
     `shares_host`: the builder also runs the application.
     """
     started = time.monotonic()
@@ -216,7 +205,7 @@ def build(
         "id": release,
         "environment": dict(application.environment),
         "build": [list(command) for command in application.build],
-        **(order or {"requirements": application.requirements or "requirements.txt"}),
+        **order,
     }
     # A release is built at its final path, and a build must not see or change the releases in service.
     hidden = (
@@ -236,7 +225,7 @@ def build(
         raise
     for note in built.get("notes", ()):
         say(note)
-    prefix = f"{directory}/" if (directory := (order or {}).get("directory")) else ""
+    prefix = f"{directory}/" if (directory := order["directory"]) else ""
     own = {file.path.removeprefix(prefix): file.content for file in files if file.path.startswith(prefix)}
     migrations = {path: risks(content) for path, content in own.items() if is_migration(path)}
     manifest = Manifest(
@@ -253,7 +242,9 @@ def build(
         migrations=list(migrations),
         migration_risks={path: lines for path, lines in migrations.items() if lines},
         lock=lock,
-        **{name: built[name] for name in ("packages", "head_bytes", "head_sha256") if name in built},
+        packages=built["packages"],
+        head_bytes=built["head_bytes"],
+        head_sha256=built["head_sha256"],
     )
     digest = file_digest(archive)
     if digest != manifest.sha256:
@@ -282,9 +273,9 @@ def _run(
     source = unit.upload(connections, builder, source_archive(files))
     result = connections.run(
         builder,
-        unit.command_line(builder, [ON_BUILDER, command], BUILD_TIMEOUT_SECONDS, properties, source),
+        unit.command_line(builder, ON_BUILDER.argv(command), BUILD_TIMEOUT_SECONDS, properties, source),
         input=json.dumps({**order, "source": source}),
-        shown=ON_BUILDER.command(command),
+        shown=f"{ON_BUILDER} {command}",
         timeout_seconds=BUILD_TIMEOUT_SECONDS,
         check=False,
     )
