@@ -62,7 +62,9 @@ class HostBackups:
     repositories: tuple[Repository, ...]
     verified: Drill | None
     failed: Drill | None
-    verified_in: Mapping[str, float] | None = None  # by repository. None: an older version does not report it
+    verified_in: Mapping[str, float] | None = (
+        None  # by repository. None: the stored result does not name them
+    )
     wal: WalQueue = field(default_factory=WalQueue)
 
 

@@ -64,7 +64,7 @@ def test_every_role_has_a_scenario_that_checks_idempotence(role: Path) -> None:
         **dict.fromkeys(("pgbackrest", "fencing", "restore"), "backups"),
         **dict.fromkeys(("monitor", "exporters"), "monitors"),
         **dict.fromkeys(("dns_failover", "garage"), "dead_host"),
-        "journal_upload": "unattended",
+        "journal_upload": "defaults",
     }
     own = load(ROOT / "molecule" / shared.get(role.name, role.name) / "molecule.yml")
     scenario = load(ROOT / ".config/molecule/config.yml")["scenario"] | own["scenario"]

@@ -50,7 +50,7 @@ def closing_statements(database: str) -> list[str]:
 
 
 def reopening_statements(database: str, owner: str) -> list[str]:
-    """SQL that undoes closing_statements(), and the owner's setting that earlier versions used instead."""
+    """SQL that undoes closing_statements(), and the owner's setting of a restored backup."""
     name = _identifier(database)
     return [
         f"ALTER DATABASE {name} RESET {READ_ONLY}",

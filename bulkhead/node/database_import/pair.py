@@ -155,7 +155,7 @@ class Side:
 
     @property
     def closed(self) -> bool:
-        # Earlier versions closed the cluster with a setting of the owner.
+        # In a restored backup, it may be a setting of the owner.
         return bool(
             self.rows(
                 "SELECT 1 FROM pg_db_role_setting AS s JOIN pg_database AS d ON d.oid = s.setdatabase"

@@ -25,9 +25,6 @@ AS_POSTGRES = ("runuser", "-u", "postgres", "--")
 SECONDS = 100
 LIVE_SOCKET = Path("/run/postgresql")
 MARKER = "/usr/local/lib/bulkhead/marker.sql"
-# The version of this program's interface, reported by `look`. 2: `source`, `survey`, `finish-stop`, and
-# logins after a restore. 3: `forget --exclusive`.
-FORMAT = 3
 # PostgreSQL's archiver gets this long after the shutdown checkpoint. It would try a dead repository for
 # minutes.
 ARCHIVER_SECONDS = 5
@@ -46,12 +43,10 @@ def inspect(place: Place) -> dict[str, Any]:
     disk = shutil.disk_usage(data if exists else "/var/lib/postgresql")
     own = system_id(place)
     return {
-        "format": FORMAT,
         "now": time.time(),
         "data_bytes": size_of(data) if exists else 0,
         "free_bytes": disk.free,
         "reserve_bytes": reserve_bytes("/var/lib/postgresql"),
-        "backups": sorted(backups, key=lambda backup: backup["timestamp"]["stop"]),
         "problem": catalog.problem,
         "system_id": own,
         "foreign": bool(own and backups and not catalog.archives_of(own)),

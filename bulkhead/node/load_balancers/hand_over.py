@@ -156,10 +156,10 @@ def lay() -> None:
         for rule in wanted_rules(family):
             if (*rule, "kernel") not in existing:
                 ip(family, "rule", "add", *selector(rule), *OURS)
-        # Delete the original local rule and rules of earlier versions last, so that one always applies.
+        # Delete the original local rule last, so that one always applies.
         for preference, mark, table, protocol in existing:
             rule = (preference, mark, table)
-            if rule == (0, None, "local") or (rule in wanted_rules(family) and protocol != "kernel"):
+            if rule == (0, None, "local"):
                 ip(family, "rule", "delete", *selector(rule), "protocol", protocol)
 
 

@@ -67,7 +67,7 @@ def _dispatch(command: str, order: str | None) -> int:
     elif command == "status":
         restored = {**state.read(restoring.STATE), "active": _is_active()}
         volumes = {volume.id: state.read(volume.id) for volume in config.volumes}
-        print(json.dumps({"restore": restored, "volumes": volumes, "can_accept": True}))
+        print(json.dumps({"restore": restored, "volumes": volumes}))
     elif command == "place":
         restoring.become(config.user)
         print(restoring.place(config, restoring.order()))

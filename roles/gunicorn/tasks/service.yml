@@ -11,13 +11,6 @@
   loop: "{{ __gunicorn_front }}"
   when: not __gunicorn_bare
 
-# A request queue started by an earlier version has not pulled in this socket.
-- name: Start the request log
-  bulkhead_service:
-    name: systemd-journald@requests.socket
-    state: started
-  when: not __gunicorn_bare
-
 # Runs after the reload of the request queue, which then no longer routes to them.
 - name: Stop unused file services
   ansible.builtin.command: # noqa: command-instead-of-module

@@ -9,7 +9,7 @@ __keepalived_entries_per_connection: 4
 __keepalived_script_user: keepalived_script
 # A dry run on a new host: units, directories and programs do not exist yet.
 __keepalived_bare: "{{ ansible_check_mode and __keepalived_package is changed }}"
-# The same for new units on a host with an earlier version of the role.
+# The same for new units that this run would write.
 __keepalived_unwritten: >-
   {{ ansible_check_mode and (__keepalived_package is changed or __keepalived_files.changed_paths | default([])
      | select('match', '/etc/systemd/system/bulkhead-') | length > 0) }}

@@ -19,7 +19,7 @@
   check_mode: false
   failed_when: __release_groups.rc not in [0, 1] # 1: no such user yet
 
-# Earlier versions added it to the group that can read the host's key. Groups that an operator has added are kept.
+# It can read the host's key only while release_certificate_group allows it. Groups that an operator has added are kept.
 - name: Create the application's user
   ansible.builtin.user:
     name: "{{ release_application }}"

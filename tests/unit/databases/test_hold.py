@@ -23,7 +23,6 @@ BUSY = "0x1: key=forwarded use=1 exp=0 shard=0 conn_cur=1\n"
         pytest.param(lambda _: IDLE, 0, id="idle"),
         pytest.param(lambda seconds: BUSY if seconds < 3 else IDLE, 3, id="slow request"),
         pytest.param(lambda _: BUSY, DRAIN_SECONDS, id="long poll"),
-        pytest.param(lambda _: "No such table\n", 0, id="configuration of an older version"),
     ],
 )
 def test_connections_are_held_after_running_requests_have_responded(

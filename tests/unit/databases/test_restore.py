@@ -16,10 +16,12 @@ from bulkhead.cluster import patroni
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, HostError, OvertakenError, RefusedError
 from bulkhead.operations.commands.restore.run import RestoreRequest, run
+from bulkhead.operations.skeleton.moment import Moment
 from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.databases.restore.choice import no_backup
 from bulkhead.operations.tiers.databases.restore.members import follows
 from bulkhead.operations.tiers.databases.restore.plan import DatabaseHost, RestorePlan
-from bulkhead.operations.tiers.databases.restore.source import Backup
+from bulkhead.operations.tiers.databases.restore.source import Backup, Source
 
 HOUR = 3600.0
 GB = 10**9
@@ -32,9 +34,9 @@ class Databases:
 
     def __init__(self) -> None:
         now = time.time()
-        backups = (Backup("first", "full", now - 5 * HOUR, now - 4 * HOUR, 24 * GB),)
+        self.backup = Backup("first", "full", now - 5 * HOUR, now - 4 * HOUR, 24 * GB)
         self.members = {
-            name: DatabaseHost(name, name == "db1", name != "db1", 7, now, 20 * GB, 30 * GB, backups)
+            name: DatabaseHost(name, name == "db1", name != "db1", 7, now, 20 * GB, 30 * GB)
             for name in ("db1", "db2", "db3")
         }
         self.calls: list[str] = []
@@ -48,6 +50,14 @@ class Databases:
 
     def inspect(self) -> Mapping[str, DatabaseHost]:
         return self.members
+
+    def source(self, _host: str, moment: Moment, _live_timeline: int | None) -> Source:
+        if moment.at.timestamp() < self.backup.ended:
+            raise no_backup(moment, self.backup.ended)
+        return Source(self.backup, "7")
+
+    def migrations_since(self, *_: object) -> list[str]:
+        return []
 
     def restore(self, plan: RestorePlan, _note: Callable[[str], None]) -> Mapping[str, Any]:
         self._call("restore", plan.host)
@@ -156,11 +166,7 @@ def test_a_dry_run_changes_nothing(restore: Callable[..., list[str]], tmp_path: 
         ("2999-01-01 10:00", {}, "is in the future"),
         ("2 hours ago", {"paused": True}, "Patroni is paused"),
         ("2 hours ago", {"free_bytes": 0}, "db2 has too little disk space"),
-        (
-            "2 hours ago",
-            {"problem": "unable to connect", "backups": ()},
-            "db2 cannot read the backups: unable",
-        ),
+        ("2 hours ago", {"problem": "unable to connect"}, "db2 cannot read the backups: unable"),
     ],
 )
 def test_refuses_before_anything_stops(
@@ -169,7 +175,7 @@ def test_refuses_before_anything_stops(
     databases.members = {name: replace(member, **change) for name, member in databases.members.items()}
     with pytest.raises(RefusedError, match=message):
         restore(to)
-    assert databases.calls == []
+    assert set(databases.calls) <= {"archive db1"}
 
 
 def test_failing_archive_stops_the_restore(

@@ -1,4 +1,4 @@
-"""Parsing of target times, and the backup and timeline for each."""
+"""Parsing of target times."""
 
 import os
 import time
@@ -9,7 +9,6 @@ import pytest
 
 from bulkhead.errors import SettingsError
 from bulkhead.operations.skeleton.moment import parse
-from bulkhead.operations.tiers.databases.restore.source import Backup, Restored, source_of
 
 
 @pytest.fixture(autouse=True)
@@ -65,38 +64,3 @@ def test_invalid_time_is_refused_with_examples(text: str) -> None:
     with pytest.raises(SettingsError) as refused:
         parse(text, NOW)
     assert refused.value.hint
-
-
-def backup(ended: float) -> Backup:
-    return Backup(f"at{ended:g}", "full", ended - 1, ended, 10**9)
-
-
-def chosen(at: float, restores: list[Restored]) -> tuple[str, str] | None:
-    source = source_of(at, [backup(ended) for ended in (10, 20, 40, 80)], restores)
-    return (source.backup.label, source.timeline) if source else None
-
-
-def test_the_last_backup_before_the_time() -> None:
-    assert chosen(25, []) == ("at20", "latest")
-    assert chosen(20, []) == ("at20", "latest")
-    assert chosen(9, []) is None
-
-
-def test_after_a_restore_a_time_means_what_was_served_then() -> None:
-    # At 50 the cluster stopped, went back to 30 and served again from 60 on.
-    restores = [Restored(target=30, stopped=50, resumed=60, timeline=3)]
-    assert chosen(45, restores) == ("at40", "3"), "the abandoned branch, with its own backup"
-    assert chosen(25, restores) == ("at20", "3")
-    assert chosen(70, restores) == ("at20", "latest"), "the backup of 40 has changes that are gone"
-    assert chosen(90, restores) == ("at80", "latest")
-
-
-def test_a_restore_can_be_undone_by_another_one() -> None:
-    # Back to 30, and then to the moment before that restore.
-    restores = [
-        Restored(target=30, stopped=50, resumed=60, timeline=3),
-        Restored(target=49, stopped=70, resumed=75, timeline=5),
-    ]
-    assert chosen(78, restores) == ("at40", "latest"), "at 78 the cluster has what it had at 49"
-    assert chosen(65, restores) == ("at20", "5")
-    assert chosen(45, restores) == ("at40", "3")

@@ -92,7 +92,7 @@ def release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Release:
 
 
 class Nodes:
-    """Fake hosts: responds to calls of their release program, and records the calls in order."""
+    """Fake hosts: responds to calls of their release program, and records changes of releases in order."""
 
     def __init__(self, **current: str | None) -> None:
         self.current = current
@@ -109,13 +109,15 @@ class Nodes:
         if arguments[0] == "node":  # the probe for certificates that are due
             return Result(json.dumps({"parts": {}, "errors": {}}), "", 0)
         assert arguments[0] == PROGRAM
-        if arguments[1] != "list":
+        if arguments[1] not in ("list", "configure", "check"):
             self.calls.append(f"{host.name} {arguments[1]}")
         call = f"{host.name} {arguments[1]}"
         if (reason := self.fails.get(call) or self.once.pop(call, None)) is not None:
             return Result("", f"release: {reason}\n", 1)
         if arguments[1] == "list":
             return Result(json.dumps(self.listing(host.name)), "", 0)
+        if arguments[1] == "check":
+            return Result(json.dumps({"problems": []}), "", 0)
         if arguments[1] == "receive":
             self.received[host.name].add(ID)
         if arguments[1] == "migrate":
@@ -137,6 +139,11 @@ class Nodes:
             "current": current,
             "previous": self.previous[host],
             "pools": {"web": pool},
+            **dict.fromkeys(("behind", "drained", "free_bytes", "archive_free_bytes")),
+            "reserve_bytes": 0,
+            "mark": {"serial": 0, "missed": []},
+            "settings": {"running": {}},
+            "description": {},
             "releases": {release: {"sha256": SHA256} for release in self.received[host]},
         }
 

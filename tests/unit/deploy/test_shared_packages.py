@@ -133,9 +133,9 @@ def test_head_gives_the_same_tree_as_the_full_archive(
     second = install(node, built, head=True)
     assert (second / MODULE).samefile(first / MODULE)
     assert node.require(SECOND)["sha256"] == built["sha256"]
-    (tmp_path / "older").mkdir()
-    receive.unpack(built["archive"], SECOND, tmp_path / "older")  # all that an older program does
-    assert files_of(second) == files_of(tmp_path / "older" / SECOND)
+    (tmp_path / "full").mkdir()
+    receive.unpack(built["archive"], SECOND, tmp_path / "full")
+    assert files_of(second) == files_of(tmp_path / "full" / SECOND)
 
 
 @pytest.mark.parametrize("wait", [True, False])

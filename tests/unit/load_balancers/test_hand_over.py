@@ -136,9 +136,7 @@ def test_missing_routes_and_rules_are_reported(node: Node) -> None:
 
 
 def test_rules_are_protected_from_networkd(node: Node) -> None:
-    """networkd removes rules that are not marked as the kernel's, and an earlier version added such rules."""
-    node.run("ip", "rule", "add", "pref", "100", "lookup", "local")
-    node.run("ip", "rule", "add", "pref", "10", "fwmark", "6200", "lookup", "6200")
+    """networkd removes rules that are not marked as the kernel's."""
     node("lay")
     assert hand_over_missing(node) == []
     ip_rules = json.loads(node.run("ip", "-json", "-details", "rule", "show").stdout)

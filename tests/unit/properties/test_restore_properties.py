@@ -1,4 +1,4 @@
-"""Targets of point-in-time recovery: parsing, and the choice of backup and timeline."""
+"""Targets of point-in-time recovery."""
 
 import contextlib
 from datetime import UTC, datetime, timedelta, timezone
@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 
 from bulkhead.errors import SettingsError
 from bulkhead.operations.skeleton.moment import Moment, parse
-from bulkhead.operations.tiers.databases.restore.source import LATEST, Backup, Restored, source_of
 
 NOW = datetime(2026, 12, 22, 23, 30, tzinfo=UTC)
 INSTANTS = st.datetimes(datetime(2000, 1, 1), datetime(2100, 1, 1), timezones=st.just(UTC))
@@ -54,27 +53,3 @@ def test_any_target_is_usable_or_a_settings_error(text: str) -> None:
         moment = parse(text, NOW)
         assert "UTC" in str(moment)
         assert datetime.fromisoformat(moment.for_postgres) == moment.at
-
-
-@given(st.lists(st.none() | st.integers(0, 99), min_size=1, max_size=10))
-def test_backup_is_the_newest_in_the_history_of_the_target(events: list[int | None]) -> None:
-    """Each event takes 10 s: a backup (None), or a restore to the end of an earlier event."""
-    backups: list[Backup] = []
-    restores: list[Restored] = []
-    histories: list[list[Backup]] = []  # after each event: the backups of the data that the cluster serves
-    timelines = []
-    for index, event in enumerate(events):
-        start = index * 10
-        if event is None or not index:
-            backups.append(Backup(str(index), "full", start + 1, start + 2, 0))
-            histories.append([*(histories[-1] if histories else []), backups[-1]])
-        else:
-            restores.append(Restored(event % index * 10 + 5, start + 1, start + 2, len(restores) + 1))
-            histories.append(histories[event % index])
-        timelines.append(len(restores) + 1)
-
-    for index, (history, timeline) in enumerate(zip(histories, timelines, strict=True)):
-        source = source_of(index * 10 + 5, backups, restores)
-        assert source is not None
-        assert source.backup == history[-1]
-        assert source.timeline == (LATEST if timeline > len(restores) else str(timeline))

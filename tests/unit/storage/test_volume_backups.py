@@ -287,7 +287,7 @@ def test_backup_and_drill_are_followed_until_they_finish(
 
 
 def reported(**stores: list[tuple[str, float, int]]) -> VolumeSnapshots:
-    """A rebuilt volume as a host of an older version reports it. A snapshot is (id, time, files)."""
+    """A rebuilt volume as its host reports it. A snapshot is (id, time, files)."""
     snapshots = {
         name: [
             {"id": id, "at": at, "paths": ["/v", "/v.references"], "files": files + 1, "size": files}
@@ -325,13 +325,6 @@ def test_restore_to_a_time_after_the_loss_names_the_last_good_snapshot(
     assert order is not None
     assert order.snapshots == ("small", "tiny")
     assert any("warning" in line and at(2000) in line for line in operation[1])
-
-
-def test_an_older_host_cannot_accept_deletions(operation: tuple[Operation, list[str]]) -> None:
-    hosts = Hosts()
-    with pytest.raises(RefusedError) as refused:
-        work.run_backup(operation[0], hosts, ["volume3"], accept_deletions=True)
-    assert (refused.value.hint, hosts.started) == ("bulkhead converge volume_backups", [])
 
 
 @pytest.mark.parametrize(

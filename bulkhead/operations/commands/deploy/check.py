@@ -50,9 +50,7 @@ def operate(
 
 def _judge_trials(host: str, report: Mapping[str, Any], say: Callable[[str], None]) -> None:
     if "trials" not in report:
-        if any(problem["check"] == "load" for problem in report["problems"]):
-            raise RefusedError("No service was tried: the settings do not load.", hint="Fix the cause above.")
-        raise RefusedError(f"{host} has an older Bulkhead, without --try.", hint="Run: bulkhead converge")
+        raise RefusedError("No service was tried: the settings do not load.", hint="Fix the cause above.")
     failures = []
     for trial in report["trials"]:
         if trial["error"]:

@@ -72,7 +72,6 @@ class Marker:
             node
             for name, node in plan.nodes.items()
             if name not in missed
-            and node.mark_serial is not None
             and (name not in failed if release == plan.target.id else plan.before[name] == release)
         ]
         # If no application server has the release, the unreachable ones may be the only ones that serve.
@@ -80,7 +79,7 @@ class Marker:
             return []
         mark = {
             # The time outranks a mark that only an unreachable host knows.
-            "serial": max(int(time.time()), *((node.mark_serial or 0) + 1 for node in plan.nodes.values())),
+            "serial": max(int(time.time()), *(node.mark_serial + 1 for node in plan.nodes.values())),
             "release": release,
             "missed": {name: host_specific(self.settings, name) for name in missed},
         }

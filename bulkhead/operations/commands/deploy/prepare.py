@@ -59,17 +59,6 @@ class Preparation:
 
     def require_sound(self) -> None:
         """Raises RefusedError if a precondition of the operation fails."""
-        if self.application.checks.strict and self.plan.operation == DEPLOY and self._outdated:
-            raise RefusedError(
-                f"An older version of Bulkhead set up {listed(self._outdated)}, which cannot check settings.",
-                hint="Run `bulkhead converge` first.",
-            )
-        old = [host for host, node in self.plan.nodes.items() if node.mark_serial is None]
-        if old and self.plan.skipped:
-            raise RefusedError(
-                f"An older version of Bulkhead set up {listed(old)}, so a skipped host could not catch up.",
-                hint="Omit --skip; a deploy then needs --max-failed. Converge when all hosts are back.",
-            )
         facts.require_sound(
             self.facts,
             self.plan.target,
@@ -84,15 +73,8 @@ class Preparation:
             on=lambda host, command: f"{ssh_command(self.inventory.host(host))} {command}",
         )
 
-    @property
-    def _outdated(self) -> list[str]:
-        return [host for host, node in self.plan.nodes.items() if node.settings is None]
-
     def warnings(self) -> list[str]:
         """Returns warnings about changes that the operation cannot apply."""
-        if self._outdated:
-            hosts = listed(self._outdated)
-            return [f"WARNING: until the next `bulkhead converge`, deploys change no settings on {hosts}."]
         wanted = converged_fields(self.inventory.variables.get("application", {}))
         known = [node.description for node in self.plan.nodes.values() if node.description]
         if fields := sorted({name for description in known for name in differing(description, wanted)}):
@@ -225,8 +207,7 @@ def prepare(
         migrated, after, owed = True, (), False
     own_settings = {
         host: {"secrets": all_settings[host]["secrets"]} if operation == ROLLBACK else all_settings[host]
-        for host, node in cluster_facts.nodes.items()
-        if node.settings is not None
+        for host in cluster_facts.nodes
     }
     have_packages = [
         host
@@ -279,7 +260,7 @@ def _with_source(inventory: Inventory, directory: str | None) -> Inventory:
 
 def _with_changes(node: AppNode, settings: OwnSettings) -> AppNode:
     """A rollback has only secrets, and changes no settings of a release that already runs."""
-    if node.current is None or node.settings is None or "values" not in settings:
+    if node.current is None or "values" not in settings:
         return node
     return replace(node, changed_settings=tuple(differing(node.settings, digests(settings))))
 

@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.history import past_operations
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Inventory
@@ -15,12 +14,10 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, RefusedError, SettingsError
 from bulkhead.operations.skeleton.moment import Moment, parse
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.databases.restore import history
 from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
 from bulkhead.operations.tiers.databases.restore.plan import (
     SPARE_BYTES,
     DatabaseHost,
-    checked_source,
     require_possible,
 )
 from bulkhead.operations.tiers.databases.restore.program import Order
@@ -71,7 +68,7 @@ def _start_copy(operation: Operation, databases: RealDatabases, host: str, to: s
             hint=f"Use it: {_command(host)}\n  Or delete it: {_command(host)} --remove",
         )
     members = databases.inspect()
-    source = choose_backup(operation.inventory, databases, moment, members, host)
+    source = choose_backup(databases, moment, members, host)
     backup = source.backup
     operation.say(f"Copy PostgreSQL as it was at {moment} to {host}, beside its live member")
     if moment.assumed:
@@ -103,7 +100,6 @@ def start(databases: RealDatabases, members: Mapping[str, DatabaseHost], host: s
 
 
 def choose_backup(
-    inventory: Inventory,
     databases: RealDatabases,
     moment: Moment,
     members: Mapping[str, DatabaseHost],
@@ -111,13 +107,8 @@ def choose_backup(
 ) -> Source:
     """The backup for a copy on this host. Raises RefusedError if there is none, or no space for it."""
     member, primary = members[host], primary_of(members)
-    if member.format < 2:  # its program cannot read the repository's own history
-        source = checked_source(
-            moment, member, history.branches(past_operations(inventory, databases.connections))
-        )
-    else:
-        require_possible(moment, member)
-        source = databases.source(host, moment, primary.timeline if primary else None)
+    require_possible(moment, member)
+    source = databases.source(host, moment, primary.timeline if primary else None)
     needed = source.backup.bytes + max(member.reserve_bytes, SPARE_BYTES)
     if member.free_bytes < needed:
         raise RefusedError(

@@ -150,7 +150,7 @@ class SourceEnvironment(Remote):
                 )
             moment = moment or moment_of(int(min(member.now for member in members.values())))
             member = choose_host(members, [name for name in members if self._copy_id(name)])
-            source = copy.choose_backup(self._inventory, self._databases, moment, members, member.host)
+            source = copy.choose_backup(self._databases, moment, members, member.host)
         return CopyPlan(member.host, moment, source.backup, copy.order_for(moment, source), members)
 
     def inspect_live(self, plan: CopyPlan) -> Database:

@@ -122,25 +122,19 @@ def _start_restore(
             "Patroni is paused, so it would not start the restored database.",
             hint=f"On {paused}, run: sudo patronictl resume --wait",
         )
-    absent = databases.absent
-    if absent and (older := [member.host for member in members.values() if member.format < 3]):
-        raise RefusedError(
-            f"{listed(absent)} cannot be reached, and {listed(older)} cannot restore without it yet.",
-            hint="Bring it back, or replace it: bulkhead host.replace HOST",
-        )
     host = plan.target_host(members)
     source, is_archived = choose_source(
-        databases, members, host, moment, past, archives=not operation.dry_run, may_lose=request.no_backup
+        databases, members, host, moment, archives=not operation.dry_run, may_lose=request.no_backup
     )
     planned = plan.plan_for(secrets.token_hex(4), moment, members, source)
     planned = replace(
         planned,
         unarchived=planned.leader is not None and not is_archived,
         recovers=request.recovers,
-        absent=absent,
+        absent=databases.absent,
     )
     migrations = []
-    if moment and host.format >= 2:
+    if moment:
         migrations = databases.migrations_since(planned.leader or host.host, planned.at, past)
     environment = operation.inventory.environment_name
     for line in (
@@ -169,7 +163,6 @@ def choose_source(
     members: Mapping[str, DatabaseHost],
     host: DatabaseHost,
     moment: Moment | None,
-    past: Sequence[Sequence[Entry]],
     *,
     archives: bool,
     may_lose: bool = False,
@@ -180,26 +173,17 @@ def choose_source(
     """
     plan.require_possible(moment, host)
     primary = next((member for member in members.values() if member.leads and not member.foreign), None)
-    source = None
-    if host.format < 2:
-        if moment is None:
-            raise RefusedError(
-                f"{host.host} has an older program, which needs a time.",
-                hint="Update it: bulkhead converge databases",
-            )
-        source = plan.checked_source(moment, host, history.branches(past))
-        plan.plan_for("", moment, members, source)  # refuses before the primary is asked
     if primary is not None and archives:
         try:
             databases.archive_present(primary.host)
         except FATAL:
             raise
         except HostError as error:
-            if not may_lose or host.format < 2:
+            if not may_lose:
                 error.hint = error.hint or "Check the backups: bulkhead status\n  " + WITHOUT_ARCHIVE
                 raise
             primary = None
-    source = source or databases.source(host.host, moment, primary.timeline if primary else None)
+    source = databases.source(host.host, moment, primary.timeline if primary else None)
     return source, primary is not None
 
 

@@ -81,11 +81,6 @@ def run_backup(
 
 
 def _plan_acceptance(operation: Operation, cluster: VolumeHosts, volume: str) -> None:
-    if not cluster.state(volume).get("can_accept"):
-        raise RefusedError(
-            f"An older version converged {cluster.hosts[volume]}, which cannot accept deletions.",
-            hint="bulkhead converge volume_backups",
-        )
     if good := cluster.inspect(volume).good:
         operation.say(f"The new backup replaces the last good one, of {describe(good[-1][1])}.")
         operation.say("Restores then use the new one, and the old one expires after the retention period.")

@@ -104,9 +104,9 @@ def first_in_service(
 def node_of(
     name: str, listing: Mapping[str, Any], application: Application, has_pools: bool, has_queues: bool
 ) -> AppNode:
-    mark, missed = listing.get("mark", {}), (listing.get("behind") or {}).get("release")
+    mark, missed = listing["mark"], (listing["behind"] or {}).get("release")
     current = None if missed else listing["current"]  # a stale release must not become a rollback target
-    drained = listing.get("drained") is not None
+    drained = listing["drained"] is not None
     background = services_of(application.model_dump())
     services: dict[str, set[str]] = {
         "pools": set(application.http_pools) if has_pools else set(),
@@ -134,13 +134,13 @@ def node_of(
         has_beat=bool(services["beat"]),
         has_singles=bool(services["singles"]),
         workers_drained=drained,
-        free_bytes=listing.get("free_bytes"),
-        reserve_bytes=listing.get("reserve_bytes", 0),
-        archive_free_bytes=listing.get("archive_free_bytes"),
-        settings=listing.get("settings", {}).get("running"),
-        description=listing.get("description", {}),
-        mark_serial=mark.get("serial"),
-        marks_others=bool(mark.get("missed")),
+        free_bytes=listing["free_bytes"],
+        reserve_bytes=listing["reserve_bytes"],
+        archive_free_bytes=listing["archive_free_bytes"],
+        settings=listing["settings"]["running"],
+        description=listing["description"],
+        mark_serial=mark["serial"],
+        marks_others=bool(mark["missed"]),
         missed=missed,
         packages=frozenset(
             record["packages"] for record in listing["releases"].values() if record and record.get("packages")

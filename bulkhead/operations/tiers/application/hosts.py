@@ -24,11 +24,11 @@ class AppNode:
     free_bytes: int | None = None
     archive_free_bytes: int | None = None  # where archives arrive, if that is another file system
     has_singles: bool = False  # commands that run once in the cluster
-    settings: Mapping[str, str] | None = None  # digests of the live ones; None if its program is too old
+    settings: Mapping[str, str] = field(default_factory=dict)  # digests of the live ones
     description: Mapping[str, str] = field(default_factory=dict)  # digests of the converged fields
     changed_settings: tuple[str, ...] = ()  # names of those that this operation changes
     packages: frozenset[str] = frozenset()  # digests of those that its releases can share
-    mark_serial: int | None = 0  # see node/release/marks.py; None if its program is too old
+    mark_serial: int = 0  # see node/release/marks.py
     marks_others: bool = False  # its mark names hosts that have missed a deploy
     missed: str | None = None  # the live release, until this host has caught up with it
     reserve_bytes: int = 0  # of free_bytes, which releases must leave

@@ -21,8 +21,6 @@ PROGRAM = Program("rabbitmq-member")
 WAIT_SECONDS = 180  # default of the role; the program waits twice, before and after the restart
 SETTLE_SECONDS = 60.0
 MAJORITY_OF_HOSTS = 3
-# For hosts last converged by 0.2.0 or older, whose program has no `drain`. Queues elect their new leaders.
-PLAIN_DRAIN = "rabbitmq-queues --silent check_if_node_is_quorum_critical && rabbitmq-upgrade --silent drain"
 
 
 class Brokers(Protocol):
@@ -155,12 +153,7 @@ class RealBrokers(Facade):
     group = "brokers"
 
     def drain(self, host: str) -> None:
-        try:
-            self.work(host, PROGRAM.command("drain"), 2 * WAIT_SECONDS)
-        except HostError as error:
-            if "invalid choice: 'drain'" not in error.reason:
-                raise
-            self.work(host, PLAIN_DRAIN, 2 * WAIT_SECONDS)
+        self.work(host, PROGRAM.command("drain"), 2 * WAIT_SECONDS)
 
     def restart(self, host: str) -> None:
         self._member(host, "restart")

@@ -16,8 +16,7 @@ from bulkhead.errors import Error
 HOLD_SECONDS = 15
 ANSWER_SECONDS = 5.0
 POLL_SECONDS = 0.05
-# The second one tracks the first and ignores its command, unless 0.3.0 or older configured it.
-BACK_ENDS = ("postgres_primary", "postgres_primary_pooled")
+BACK_ENDS = ("postgres_primary", "postgres_primary_pooled")  # the second one takes its health from the first
 
 SHOW_PROGRESS = "show table progress"  # templates/haproxy/shared.cfg.j2
 
@@ -68,7 +67,7 @@ def clients_held(
 
 
 def awaiting_response(table: str) -> int:
-    """The requests without response headers. 0 if an older version configured the load balancer."""
+    """The requests without response headers. A key is missing until its first request."""
     counts = dict(re.findall(r"key=(\w+) .*conn_cur=(\d+)", table))
     return int(counts.get("forwarded", 0)) - int(counts.get("responding", 0))
 

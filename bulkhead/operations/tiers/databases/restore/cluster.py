@@ -25,7 +25,7 @@ from bulkhead.operations.tiers.databases.restore.program import (
     PROGRAM,
     Order,
 )
-from bulkhead.operations.tiers.databases.restore.source import Backup, Source
+from bulkhead.operations.tiers.databases.restore.source import Source
 from bulkhead.status.facts import tier_parts
 from bulkhead.status.host_facts import HostFacts
 
@@ -163,22 +163,9 @@ def member_of(
         now=float(answer["now"]),
         data_bytes=int(answer["data_bytes"]),
         free_bytes=int(answer["free_bytes"]),
-        reserve_bytes=int(answer.get("reserve_bytes", 0)),
-        backups=tuple(map(_backup, answer["backups"])),
+        reserve_bytes=int(answer["reserve_bytes"]),
         problem=str(answer["problem"]),
-        format=int(answer.get("format", 1)),
-        foreign=bool(answer.get("foreign")),
+        foreign=bool(answer["foreign"]),
         paused=node.patroni is not None and node.patroni.cluster.paused,
         importing=node.patroni is not None and bool(node.patroni.watch.importing),
-    )
-
-
-def _backup(entry: Mapping[str, Any]) -> Backup:
-    """One entry of `pgbackrest info --output=json`."""
-    return Backup(
-        label=str(entry["label"]),
-        kind=str(entry["type"]),
-        began=float(entry["timestamp"]["start"]),
-        ended=float(entry["timestamp"]["stop"]),
-        bytes=int(entry["info"]["size"]),
     )

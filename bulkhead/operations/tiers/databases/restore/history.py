@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import calendar
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from bulkhead.cluster.history import RESTORE
 from bulkhead.operations.tiers.databases.restore.plan import RestorePlan
-from bulkhead.operations.tiers.databases.restore.source import Restored
 
 Entry = Mapping[str, Any]
 
@@ -64,24 +61,6 @@ def progress(operations: Sequence[Sequence[Entry]]) -> Progress | None:
     return next(reversed(_all(operations)), None)
 
 
-def branches(operations: Sequence[Sequence[Entry]]) -> list[Restored]:
-    """The completed timeline switches, oldest first."""
-    switches = []
-    for restore in _all(operations):
-        stopped, promoted = _seconds(restore.events, STOPPED), _seconds(restore.events, LEADS)
-        if stopped is None or promoted is None:
-            continue
-        if restore.plan.timeline_before is not None:
-            switches.append(Restored(restore.plan.at, stopped, promoted, restore.plan.timeline_before))
-        timeline = next(
-            (int(entry["timeline"]) for entry in restore.events if entry["event"] == RESTORED), None
-        )
-        back, served = _seconds(restore.events, RETURNING), _seconds(restore.events, RETURNED)
-        if timeline is not None and back is not None and served is not None:
-            switches.append(Restored(stopped, back, served, timeline))
-    return switches
-
-
 def _all(operations: Sequence[Sequence[Entry]]) -> list[Progress]:
     """A resumed restore has one ledger operation for each run, all with the same plan."""
     restores: dict[str, Progress] = {}
@@ -97,8 +76,3 @@ def _all(operations: Sequence[Sequence[Entry]]) -> list[Progress]:
                 plan, str(first["by"]), str(first["at"]), events, not finished, str(first.get("command", ""))
             )
     return list(restores.values())
-
-
-def _seconds(events: Sequence[Entry], name: str) -> float | None:
-    at = next((str(entry["at"]) for entry in events if entry["event"] == name), None)
-    return float(calendar.timegm(time.strptime(at, "%Y-%m-%dT%H:%M:%SZ"))) if at else None

@@ -9,8 +9,7 @@ from typing import Any
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
 from bulkhead.operations.skeleton.moment import Moment, moment_of
-from bulkhead.operations.tiers.databases.restore.choice import no_backup
-from bulkhead.operations.tiers.databases.restore.source import Backup, Restored, Source, source_of
+from bulkhead.operations.tiers.databases.restore.source import Source
 from bulkhead.status.units import byte_count, duration
 
 # A cautious rate, for the screen only.
@@ -33,9 +32,7 @@ class DatabaseHost:
     now: float  # its clock
     data_bytes: int
     free_bytes: int
-    backups: tuple[Backup, ...] = ()
     problem: str = ""  # why it cannot read the repository
-    format: int = 1  # of its program (node/database_restore/host.py)
     foreign: bool = False  # its database is not the one in the backups
     importing: bool = False
     paused: bool = False  # Patroni then neither starts nor stops PostgreSQL
@@ -73,20 +70,11 @@ class RestorePlan:
         return "the last archived commit" if self.latest else str(moment_of(self.at))
 
     def recorded(self) -> dict[str, Any]:
-        # Older versions reject unknown fields.
-        return {name: value for name, value in asdict(self).items() if value or name != "absent"}
+        return asdict(self)
 
     @classmethod
     def of(cls, recorded: Mapping[str, Any]) -> RestorePlan:
         return cls(**{**recorded, **{name: tuple(recorded.get(name, ())) for name in ("others", "absent")}})
-
-
-def make_plan(
-    id: str, moment: Moment, members: Mapping[str, DatabaseHost], restores: Sequence[Restored]
-) -> tuple[RestorePlan, Source]:
-    """For hosts with an older program. Raises RefusedError if the restore cannot succeed."""
-    source = checked_source(moment, target_host(members), restores)
-    return plan_for(id, moment, members, source), source
 
 
 def plan_for(
@@ -116,15 +104,6 @@ def plan_for(
         repository=source.repository,
         latest=moment is None,
     )
-
-
-def checked_source(moment: Moment, host: DatabaseHost, restores: Sequence[Restored]) -> Source:
-    """The backup for this time, as a host with an older program sees the repository."""
-    require_possible(moment, host)
-    source = source_of(moment.at.timestamp(), host.backups, restores)
-    if source is None:
-        raise no_backup(moment, min((backup.ended for backup in host.backups), default=None))
-    return source
 
 
 def require_possible(moment: Moment | None, host: DatabaseHost) -> None:
@@ -215,11 +194,6 @@ def consequences(
         )
     if has_cache:
         plan_lines.append("  empties     the cache")
-    if older := [member.host for member in members.values() if member.format < 2]:
-        plan_lines.append(
-            f"  warning     {listed(older)}: an older program restores the passwords of that time. "
-            "To update it: bulkhead converge databases"
-        )
     return plan_lines
 
 
