@@ -1,187 +1,244 @@
-"""Upgrades the lab of a released version under load, and reads the data that it stored.
+"""Upgrades the cluster of released_cluster.py under load, and reads the data that the release stored.
 
-scripts/upgrade runs these tests in order, with the released checkout as the project.
+scripts/upgrade runs these tests in order.
 """
 
 import json
+import os
 import re
 import shlex
+import socket
 import subprocess
-from collections import Counter
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from threading import Event, Thread
-from typing import Any
+from functools import partial
+from pathlib import Path
 
 import pytest
 
-from bulkhead import __version__
-from bulkhead.cluster.waiting import poll_until
-from bulkhead.config.places import FILES, project
+from bulkhead.config.inventory import load
+from bulkhead.config.places import FILES
+from bulkhead.errors import RefusedError
 from bulkhead.operations.commands.restore.copy import SOCKET
-from tests.forge import Forge
-from tests.lab_operator import STATE, bulkhead, healthy_status, on, run, status
-from tests.trees import Tree
+from tests.lab_operator import STATE, bulkhead, healthy_status, killed, on, run
+from tests.load import Load
+from tests.scenario import wait_until
+from tests.sequence.site import PATIENT_SECONDS, Site
 
-HAS_BACKUPS = (project() / "roles/pgbackrest").exists()  # since 0.2.0
-KEEPS_RUNNING = not re.search(r'__version__ = "0\.[12]\.', (project() / "bulkhead/__init__.py").read_text())
-needs_backups = pytest.mark.skipif(not HAS_BACKUPS, reason="this release took no backups")
+RELEASED = (
+    *("env", "-u", "PYTHONPATH", f"{os.environ['BULKHEAD_RELEASED']}/scripts/with-environment"),
+    *("molecule/upgrade", "bulkhead"),
+)
+APPLICATIONS = ("journal", "blog")
+HOSTS = ("host1", "host2", "host3")
+OPENED_PORT, FORGOTTEN_PORT = 9998, 9999  # of the operator's own services
+NUMBER = 7  # of a row and an upload that the release stored
 
 
 @dataclass(frozen=True)
 class Stored:
-    """Data that the released version wrote."""
-
-    forge: Forge
-    trees: list[Tree]
-    ledger: list[dict[str, Any]]
+    ledger: list
     release: str
     backup_time: str
+    backup_hosts: list
+    collations: dict
 
 
-def released(*arguments: str) -> str:
-    """Runs a command of the released version, without this version's environment."""
-    command = ["env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin", "scripts/with-environment", "lab", "fab"]
-    return run(*command, *arguments)
+def released(*arguments):
+    return run(*RELEASED, *arguments)
 
 
-def live_release() -> str:
-    return on("app1", "readlink /srv/forge/current").rpartition("/")[2]
+def site(name):
+    client = Site(load().for_application(name))
+    client.response_seconds = PATIENT_SECONDS
+    return client
 
 
-def main_processes() -> dict[str, list[str]]:
-    """Those of the services whose restart users could notice."""
-    services = "haproxy keepalived patroni etcd rabbitmq-server request-* forge-web@*"
-    patterns = shlex.join(f"{name}.service" for name in services.split())
-    command = f"systemctl show --property=Id,MainPID {patterns}"
-    return {host: sorted(on(host, command).split("\n\n")) for host in ("lb1", "app1", "db1", "mq1")}
-
-
-def identify(ledger: list[dict[str, Any]]) -> list[tuple[str, ...]]:
-    return [(entry["name"], entry["began"], entry["what"], entry["result"]) for entry in ledger]
+def request(name, method, path):
+    client = site(name)
+    response, problem = client.attempt(method, path, client.addresses[0])
+    assert not problem, f"{name}{path}: {problem}"
+    return response
 
 
 @contextmanager
-def requests_succeed(address: str) -> Iterator[None]:
-    """Sends about five requests per second during the block."""
-    results: Counter[str] = Counter()
-    stop = Event()
-    curl = ["curl", "--silent", "--show-error", "--max-time", "30", "--cacert", str(STATE / "ca.crt")]
-    curl += ["--output", "/dev/null", "--write-out", "%{http_code}", f"https://{address}/"]
-
-    def request() -> None:
-        while not stop.wait(0.2):
-            process = subprocess.run(curl, capture_output=True, text=True, check=False)
-            succeeded = process.stdout.startswith(("2", "3"))
-            results["ok" if succeeded else f"{datetime.now(UTC):%T} {process.stdout} {process.stderr}"] += 1
-
-    client = Thread(target=request)
-    client.start()
-    try:
+def no_failed_request(title):
+    with ExitStack() as stack:
+        counts = []
+        for name in APPLICATIONS:
+            users = stack.enter_context(Load(site(name), pause_seconds=1).running())
+            counts.append(stack.enter_context(users.counted(f"{title}, {name}")))
         yield
-    finally:
-        stop.set()
-        client.join()
-        print(f"requests: {dict(results)}")
-    assert set(results) == {"ok"}
+    assert not any(own.failed for own in counts), "\n".join(map(str, counts))
 
 
-@pytest.fixture(scope="module")
-def stored() -> Iterator[Stored]:
-    forge = Forge("worker1")
-    forge.trust()
-    alice = forge.person("alice")
-    trees = [Tree(forge, alice, "git", "ssh"), Tree(forge, alice, "hg", "https")]
-    for tree in trees:
-        tree.commit()
-        assert tree.push()
-    if HAS_BACKUPS:
-        released("db.backup", "--yes")
-        released("volumes.backup", "--yes")
+def query(sql, *options, host="host1"):
+    return on(host, f"cd / && sudo -u postgres psql -qtA {shlex.join([*options, '-c', sql])}")
+
+
+def collations():
+    sql = "SELECT datlocprovider, datcollate, datlocale FROM pg_database WHERE datname = '{}'"
+    return {name: query(sql.format(name)) for name in APPLICATIONS}
+
+
+def backup_hosts():
+    return [
+        host
+        for host in HOSTS
+        if on(host, "find /var/lib/pgbackrest -name backup.info || true").startswith("/")
+    ]
+
+
+def live_release():
+    return on("host1", "readlink /srv/journal/current").rpartition("/")[2]
+
+
+def greeting():
+    code = "from django.conf import settings; print('greeting:', settings.GREETING)"
+    output = bulkhead("app.run", "--app", "journal", "python", "manage.py", "shell", "-c", code)
+    return re.search(r"greeting: (\w+)", output)[1]
+
+
+def etcd_version(host):
+    """Empty while the member restarts."""
+    curl = f"curl --silent --cacert /etc/bulkhead/pki/ca.crt https://{host}:2379/version"
+    return json.loads(on(host, f"{curl} || echo {{}}")).get("etcdserver", "")
+
+
+def is_reachable(port):
+    try:
+        socket.create_connection((load().host("host1").address, port), 3).close()
+    except TimeoutError:
+        return False
+    return True
+
+
+def identify(ledger):
+    return [(entry["name"], entry["began"], entry["what"], entry["result"]) for entry in ledger]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def stored():
+    for name in APPLICATIONS:
+        client = site(name)
+        for address in client.addresses:
+            wait_until(partial(client.request, "GET", "/", address), 300, f"{name} serves")
+    wait_until(
+        lambda: subprocess.run([*RELEASED, "status"], capture_output=True, check=False).returncode == 0,
+        300,
+        "the cluster has booted",
+        poll_seconds=3,
+    )
+    for name in APPLICATIONS:
+        request(name, "POST", f"/rows/{NUMBER}")
+        request(name, "POST", f"/files/{NUMBER}")
+    for port in (OPENED_PORT, FORGOTTEN_PORT):
+        on("host1", f"systemd-run --unit=own{port} python3 -m http.server --directory /mnt {port}")
+    released("db.backup", "--yes")
+    released("volumes.backup", "--yes")
     backup_time = f"{datetime.now(UTC):%F %T} UTC"
-    yield Stored(forge, trees, json.loads(released("ledger", "--json")), live_release(), backup_time)
-    forge.connections.close()
+    ledger = json.loads(released("ledger", "--json"))
+    return Stored(ledger, live_release(), backup_time, backup_hosts(), collations())
 
 
-@pytest.mark.usefixtures("stored")
-def test_status_only_says_that_a_converge_is_due() -> None:
-    """Between releases, the last one has the same version, and `status` names any new services."""
-    is_older = f'__version__ = "{__version__}"' not in (project() / "bulkhead/__init__.py").read_text()
-    expected = [{"version_outdated"}] if is_older else [set(), {"service_not_installed"}]
-
-    def codes(report: dict[str, Any]) -> set[str]:
-        return {finding["code"] for finding in report["findings"]}
-
-    report = poll_until(status, lambda report: codes(report) in expected, seconds=60, poll_seconds=3)
-    assert bool(report["outdated"]) == is_older
-    assert codes(report) in expected, json.dumps(report["findings"], indent=2)
+def test_only_emergency_commands_work_before_the_converge():
+    assert [finding["code"] for finding in healthy_status("version_outdated")["findings"]] == [
+        "version_outdated"
+    ]
+    bulkhead("logs", "--since", "1m")
+    assert "bulkhead converge" in bulkhead(
+        "deploy", "--app", "blog", "--yes", exit_code=RefusedError.exit_code
+    )
 
 
-def test_broker_can_be_patched_before_the_converge(stored: Stored) -> None:
-    with requests_succeed(stored.forge.public):
-        assert "Done: mq1." in bulkhead("patch", "mq1", "--reboot", "--yes")
+def test_check_names_the_lines_to_delete():
+    (STATE / "inventory/group_vars/all/switches.yml").write_text(
+        "base_disk_budget: false\nrabbitmq_version: ''\n"
+    )
+    output = bulkhead("check")
+    assert all(name in output for name in ("base_disk_budget", "rabbitmq_version", "checks.version"))
 
 
-def test_upgrade_fails_no_request(stored: Stored) -> None:
-    """Follows the changelog's steps."""
-    with requests_succeed(stored.forge.public):
-        bulkhead("secrets")
-        bulkhead("check")
-        before = main_processes()
-        bulkhead("converge")
-        if KEEPS_RUNNING:
-            assert main_processes() == before
-        assert all(address["owners"] == [address["wanted"]] for address in status()["addresses"])
-        bulkhead("lb.restart", "--yes", "--drain-deadline=5")
-        bulkhead("deploy", "--yes")
-    healthy_status()
+def test_converge_asks_before_it_changes_anything():
+    (STATE / "inventory/group_vars/all/firewall.yml").write_text(f"firewall_open_ports: [{OPENED_PORT}]\n")
+    ledger = bulkhead("ledger", "--json")
+    output = bulkhead("converge", exit_code=RefusedError.exit_code)
+    assert "--accept ports,uploads,settings,rabbitmq" in output
+    assert re.findall(r"(\d+)/(?:tcp|udp)", output) == [str(FORGOTTEN_PORT)]
+    assert "GREETING" in output
+    output = bulkhead("converge", "--yes", exit_code=RefusedError.exit_code)
+    assert output.rstrip().endswith("--accept ports,uploads,settings")
+    assert bulkhead("ledger", "--json") == ledger
 
 
-def test_second_converge_changes_nothing() -> None:
+def test_interrupted_upgrade_resumes_and_fails_no_request(stored):
+    """The database hosts also change their order, which must not move the backups."""
+    hosts = Path(os.environ["BULKHEAD_INVENTORY_OWN"], "hosts.yml")
+    hosts.write_text(re.sub("databases: .*", "databases: {hosts: {host3, host2, host1}}", hosts.read_text()))
+    converge = ("converge", "--yes", "--accept", "ports,uploads,settings")
+    old = etcd_version("host1")
+
+    def has_new_etcd():
+        return any(etcd_version(host) not in (old, "") for host in HOSTS)
+
+    with no_failed_request("the upgrade"):
+        killed(*converge, when=has_new_etcd, poll_seconds=2)
+        bulkhead(*converge)
+        healthy_status()
+    assert backup_hosts() == stored.backup_hosts
+    assert collations() == stored.collations
+
+
+def test_hosts_have_the_defaults():
+    for host in HOSTS:
+        assert etcd_version(host) == "3.5.30"
+        assert on(host, "rabbitmq-diagnostics --silent server_version").startswith("4.2.")
+        on(host, "systemctl is-active bulkhead-disk && systemctl is-active bulkhead-journal-upload")
+    assert (is_reachable(OPENED_PORT), is_reachable(FORGOTTEN_PORT)) == (True, False)
+
+
+def test_second_converge_asks_and_changes_nothing():
+    bulkhead("converge")
     recap = run("ansible-playbook", str(FILES / "playbooks/site.yml")).partition("PLAY RECAP")[2]
     assert recap.count("changed=0") == recap.count("changed=") > 0, recap
 
 
-def test_ledger_is_readable(stored: Stored) -> None:
+def test_ledger_rows_and_uploads_are_readable(stored):
     assert stored.ledger
     assert identify(json.loads(bulkhead("ledger", "--json")))[: len(stored.ledger)] == identify(stored.ledger)
+    for name in APPLICATIONS:
+        assert NUMBER in request(name, "GET", "/rows")
+        assert request(name, "GET", f"/files/{NUMBER}") == {"intact": True}
 
 
-def test_rows_and_repositories_are_readable(stored: Stored) -> None:
-    """The account's token and SSH key are rows."""
-    for tree in stored.trees:
-        assert tree.sees_newest()
-        tree.commit()
-        assert tree.push()
-        tree.prove()
-
-
-def test_rollback_to_the_old_release(stored: Stored) -> None:
-    with (project() / "examples/forge/forge/__init__.py").open("a") as source:
-        source.write("# another release\n")
-    with requests_succeed(stored.forge.public):
-        bulkhead("deploy", "--yes", "--bake", "0")
-        assert live_release() != stored.release
-        bulkhead("rollback", stored.release, "--yes")
+def test_deploy_and_rollback_to_the_old_release(stored):
+    (STATE / "journal/edition").write_text("2\n")
+    assert greeting() == "file"
+    with no_failed_request("deploys and a rollback"):
+        for name in APPLICATIONS:
+            bulkhead("deploy", "--app", name, "--yes", "--bake", "0")
+            assert request(name, "GET", "/")["edition"] == 2
+        assert greeting() == "cluster"
+        bulkhead("rollback", stored.release, "--app", "journal", "--yes")
     assert live_release() == stored.release
     healthy_status()
 
 
-@needs_backups
-def test_database_backup_restores(stored: Stored) -> None:
-    bulkhead("db.restore", "--to", stored.backup_time, "--into", "db3", "--yes")
-    query = shlex.quote("SELECT name FROM repositories_repository")
-    names = on("db3", f"cd / && sudo -u postgres psql -h {SOCKET} -qtAc {query} forge").split()
-    assert {tree.name for tree in stored.trees} <= set(names)
-    bulkhead("db.restore", "--into", "db3", "--remove", "--yes")
+def test_old_backups_restore(stored):
+    bulkhead("db.restore", "--to", stored.backup_time, "--into", "host3", "--yes")
+    for name in APPLICATIONS:
+        assert query("SELECT number FROM entries_row", "-h", SOCKET, "-d", name, host="host3") == str(NUMBER)
+    bulkhead("db.restore", "--into", "host3", "--remove", "--yes")
+    bulkhead("volumes.restore", "uploads", "--to", stored.backup_time, "--into", "/var/tmp/restored", "--yes")
+    listings = (
+        on(host, f"find /var/tmp -path '*/restored/*' -name {NUMBER}.bin -printf %s") for host in HOSTS
+    )
+    assert "".join(listings) == "200000"
 
 
-@needs_backups
-def test_volume_backup_restores(stored: Stored) -> None:
-    tree = stored.trees[0]
-    volume, _, path = tree.directory.partition("/")
-    bulkhead("volumes.restore", volume, "--to", stored.backup_time, "--into", "/var/tmp/restored", "--yes")
-    history = tree.words.history.format(directory=f"/var/tmp/restored/{path}")
-    assert on("worker1", history).split() == tree.acknowledged[:1]
+def test_replaced_database_keeps_its_collation(stored):
+    bulkhead("db.dump", dump := str(STATE / "journal.dump"), "--app", "journal")
+    bulkhead("db.load", dump, "--app", "journal", "--yes")
+    assert collations() == stored.collations
+    assert stored.collations["journal"] != stored.collations["blog"]
