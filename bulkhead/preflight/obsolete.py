@@ -12,7 +12,11 @@ from bulkhead.config.description.checks import OBSOLETE_FIELDS, OBSOLETE_WAIVERS
 from bulkhead.config.problem import Problem
 from bulkhead.preflight.typos import is_variable, keys_in
 
-VARIABLES: tuple[str, ...] = ()
+VARIABLES = (
+    *("base_disk_budget", "gunicorn_disk_budget", "volume_backups_disk_budget"),
+    *("journal_upload_enabled", "pki_renew_on_deploy"),
+    *("etcd_version", "etcd_old_patroni", "postgres_patroni"),
+)
 
 
 def obsolete(files: Iterable[Path]) -> Iterator[Problem]:
@@ -24,11 +28,17 @@ def obsolete(files: Iterable[Path]) -> Iterator[Problem]:
             where, in_checks = f"{file}:{key.start_mark.line + 1}", parents[-2:] == ("application", "checks")
             if key.value in VARIABLES and is_variable(file, parents):
                 yield _problem(where, key.value)
+            elif key.value == "rabbitmq_version" and is_variable(file, parents) and _is_empty(value):
+                yield _problem(where, "an empty rabbitmq_version")
             elif in_checks and key.value in OBSOLETE_FIELDS:
                 yield _problem(where, f"checks.{key.value}")
             elif in_checks and isinstance(value, yaml.SequenceNode):
                 waivers = (item.value for item in value.value if item.value in OBSOLETE_WAIVERS)
                 yield from (_problem(where, f"the waiver {waiver}") for waiver in waivers)
+
+
+def _is_empty(value: yaml.Node) -> bool:
+    return value.value == "" or value.tag.endswith(":null")
 
 
 def _problem(where: str, name: str) -> Problem:

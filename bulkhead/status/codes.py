@@ -41,7 +41,7 @@ class Code(Enum):
     ca_expiring = WARNING, ALL, "The CA certificate expires soon"
     ca_expired = CRITICAL, ALL, "The CA certificate has expired"
     old_ca_trusted = NOTICE, ALL, "A replacement of the CA is unfinished, so hosts still trust the old one"
-    version_outdated = WARNING, ALL, "A host was last converged by an older version of Bulkhead"
+    version_outdated = WARNING, ALL, "A host was last converged by another version of Bulkhead"
     converge_pending = WARNING, ALL, "The application's description changed since the last converge"
     settings_pending = WARNING, ALL, "Changed settings have not been deployed"
     operation_interrupted = WARNING, ALL, "An operation was interrupted"
@@ -145,7 +145,6 @@ class Code(Enum):
     etcd_unhealthy = WARNING, DB, "A member of etcd is unhealthy"
     etcd_no_quorum = WARNING, DB, "etcd has no quorum, so PostgreSQL cannot fail over"
     own_database = NOTICE, DB, "An application has its own `DATABASE_URL`, which Bulkhead does not protect"
-    etcd_exposed = NOTICE, DB, "An etcd with known security bugs shares a host with the application"
 
     backup_key_missing = WARNING, BACKUP, "There are no backups, because their key is missing"
     backup_repository_missing = WARNING, BACKUP, "There are no backups, because nothing can store them"

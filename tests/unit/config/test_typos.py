@@ -33,6 +33,23 @@ def test_typos_are_found(tmp_path, name, text, expected):
     assert [problem.value for problem in typos([tmp_path / name], ())] == expected
 
 
+@pytest.mark.parametrize(
+    ("line", "is_obsolete"),
+    [
+        ("base_disk_budget: false", True),
+        ("postgres_patroni: pypi", True),
+        ('rabbitmq_version: ""', True),
+        ("rabbitmq_version: null", True),
+        ('rabbitmq_version: "4.2"', False),
+        ("firewall_enabled: true", False),
+    ],
+)
+def test_removed_switch_is_a_warning_and_no_typo(tmp_path, monkeypatch, line, is_obsolete):
+    monkeypatch.setattr(project_file, "project", lambda: tmp_path)
+    (file := tmp_path / "all.yml").write_text(line)
+    assert (len(list(obsolete([file]))), list(typos([file], ()))) == (is_obsolete, [])
+
+
 def test_obsolete_lines_are_named_with_their_place(tmp_path, monkeypatch):
     monkeypatch.setattr(project_file, "project", lambda: tmp_path)
     (tmp_path / "bulkhead.toml").write_text("strict = true")
