@@ -102,7 +102,8 @@ def check(_context: Context) -> None:
     dry_run="Show what would change, and change nothing.",
     start_empty="Create an empty database even if backups of an earlier one exist. They are kept.",
     full="Run every play, also those whose hosts and settings are unchanged.",
-    yes="Accepted for scripts. A converge never asks for confirmation.",
+    yes="Do not ask before a step that cannot be undone.",
+    accept="Do not ask about these topics, with commas: ports, disks, uploads, settings, rabbitmq.",
 )
 def converge(
     _context: Context,
@@ -111,12 +112,13 @@ def converge(
     dry_run: bool = False,
     start_empty: bool = False,
     full: bool = False,
-    yes: bool = False,  # noqa: ARG001 - there is no prompt to skip
+    yes: bool = False,
+    accept: str | None = None,
 ) -> None:
     """Bring hosts to the state that the inventory describes."""
     from bulkhead.operations.commands.converge.run import converge as operate
 
-    operate(tier, limit=limit, dry_run=dry_run, start_empty=start_empty, full=full)
+    operate(tier, limit=limit, dry_run=dry_run, start_empty=start_empty, full=full, yes=yes, accept=accept)
 
 
 @operation(

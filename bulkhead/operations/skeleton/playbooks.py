@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from bulkhead.cluster import fencing, recording
+from bulkhead.cluster import backup_hosts, fencing, recording
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory, check_files
 from bulkhead.config.places import FILES, ansible_environment, project
@@ -53,19 +53,20 @@ def play(
     variables: Mapping[str, Any] | None = None,
 ) -> None:
     """Runs a playbook as a step of an operation that holds the lock."""
-    known = fencing_variables(operation.inventory, connections)
+    known = cluster_variables(operation.inventory, connections)
     try:
         if is_partial(playbook, arguments) and has_firewall(operation.inventory):
-            run_playbook("firewall", [], UPDATE_FIREWALLS, again=operation.name)
+            run_playbook("firewall", [], known | UPDATE_FIREWALLS, again=operation.name)
         run_playbook(playbook, arguments, {**known, **(variables or {})}, again=operation.name)
     finally:
         fencing.forget(connections)
 
 
-def fencing_variables(inventory: Inventory, connections: Connections) -> dict[str, Any]:
-    """With --limit, a play cannot read the record from the database hosts itself."""
+def cluster_variables(inventory: Inventory, connections: Connections) -> dict[str, Any]:
+    """Extra variables with what the hosts have recorded. With --limit, a play could not read it itself."""
     fence = fencing.current(inventory, connections)
-    return {"fencing_record": fence.data()} if fence.serial else {}
+    record = {"fencing_record": fence.data()} if fence.serial else {}
+    return record | backup_hosts.variables(inventory, connections)
 
 
 def is_partial(playbook: str, arguments: Sequence[str]) -> bool:

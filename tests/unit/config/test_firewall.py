@@ -6,9 +6,7 @@ from typing import Any
 import pytest
 from cluster_fakes import facts, inventory
 
-from bulkhead.cluster import fencing
 from bulkhead.cluster.connections import Connections
-from bulkhead.config.fence import Fence
 from bulkhead.config.firewall import EVERYONE, Layout, Rule, rules
 from bulkhead.config.places import FILES
 from bulkhead.config.tiers import POOLS, TIERS
@@ -215,7 +213,7 @@ def test_partial_converge_updates_all_firewalls_first(
 ) -> None:
     names: list[str] = []
     monkeypatch.setattr(playbooks, "run_playbook", lambda name, *_, **__: names.append(name))
-    monkeypatch.setattr(fencing, "current", lambda *_: Fence())
+    monkeypatch.setattr(playbooks, "cluster_variables", lambda *_: {})
     playbooks.play(
         Operation(inventory(firewall_enabled=enabled), "converge"), Connections(), playbook, arguments
     )

@@ -6,18 +6,19 @@ import contextlib
 import re
 import tempfile
 from pathlib import Path
+from typing import Any
 
 from bulkhead.cluster import fencing, recording
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory, check_files, load
 from bulkhead.errors import FailedError, SettingsError
-from bulkhead.operations.commands.converge import unchanged
+from bulkhead.operations.commands.converge import applications, consent, unchanged
 from bulkhead.operations.skeleton.operation import Operation, print_line
 from bulkhead.operations.skeleton.playbooks import (
     PLAYBOOKS,
     UPDATE_FIREWALLS,
     apply,
-    fencing_variables,
+    cluster_variables,
     has_firewall,
     is_partial,
     run_playbook,
@@ -35,6 +36,8 @@ OTHERS = (
     "recovery",
     "packages",
 )
+PREVIEW = ["--check", "--diff"]
+ACCEPTED = "converge_accepted"  # in Ansible: the topics that the operator has accepted
 
 
 def tiers() -> list[str]:
@@ -48,9 +51,12 @@ def converge(
     dry_run: bool = False,
     start_empty: bool = False,
     full: bool = False,
+    yes: bool = False,
+    accept: str | None = None,
 ) -> None:
     if tier is not None and tier not in tiers():
         raise SettingsError(f"There is no tier {tier!r}.", hint=f"Tiers: {', '.join(tiers())}.")
+    accepted = consent.topics(accept)
     check_files(groups="all")
     name = " ".join(["converge", *([tier] if tier else [])])
     playbook = tier or "site"
@@ -61,36 +67,58 @@ def converge(
                 print_line(
                     f"Warning: --limit names {unknown}, which is not a host or group in the inventory."
                 )
-    variables = {"pgbackrest_start_empty": True} if start_empty else {}
-    if dry_run:
-        preview = ["--check", "--diff"]
-        with contextlib.suppress(SettingsError):  # as below
-            if is_partial(playbook, arguments) and has_firewall(load()):
-                run_playbook("firewall", preview, UPDATE_FIREWALLS, again=name, progress=False)
-        run_playbook(playbook, [*arguments, *preview], variables, again=name, progress=False)
-        return
-    is_complete = playbook == "site" and not limit
+    variables: dict[str, Any] = {"pgbackrest_start_empty": True} if start_empty else {}
+    is_complete = playbook == "site" and not limit and not dry_run
     with Connections() as connections, tempfile.TemporaryDirectory(prefix="bulkhead-") as directory:
         if is_complete:
             # Before the lock: no host is contacted while the inventory has problems.
             run_playbook("preflight", [], {}, again=name, record_in=Path(directory))
         try:
-            operation = Operation(load(), name)
+            operation = Operation(load(), name, yes=yes, dry_run=dry_run)
         except SettingsError as error:  # Ansible accepts inventories that operations cannot read
-            print_line(f"Converging without the lock and the ledger: {error.message}")
-            run_playbook(playbook, arguments, variables, again=name)
+            if not dry_run:
+                print_line(f"Converging without the lock and the ledger: {error.message}")
+            extra = {**variables, ACCEPTED: sorted(accepted)}
+            run_playbook(
+                playbook, arguments + (PREVIEW if dry_run else []), extra, again=name, progress=not dry_run
+            )
             return
+        questions = consent.questions(operation, connections, playbook)
+        accepted = consent.ask(operation, questions, accepted)
+        if dry_run:
+            _preview(operation, connections, playbook, arguments, variables)
+            return
+        if any(question.topic == "settings" for question in questions):
+            applications.accept(operation.inventory, connections)
+        answers = {ACCEPTED: sorted(accepted)}
         if is_complete and not start_empty and (Path(directory) / recording.INPUTS).exists():
             with operation.locked(connections, if_possible=True), operation.record():
-                _play_pending(operation, connections, Path(directory), full=full)
+                _play_pending(operation, connections, Path(directory), answers, full=full)
         else:
             details = {"limit": limit} if limit else {}
-            apply(operation, connections, playbook, arguments, variables, **details)
+            apply(operation, connections, playbook, arguments, variables | answers, **details)
 
 
-def _play_pending(operation: Operation, connections: Connections, directory: Path, *, full: bool) -> None:
+def _preview(
+    operation: Operation,
+    connections: Connections,
+    playbook: str,
+    arguments: list[str],
+    variables: dict[str, Any],
+) -> None:
+    variables = cluster_variables(operation.inventory, connections) | variables
+    if is_partial(playbook, arguments) and has_firewall(operation.inventory):
+        run_playbook("firewall", PREVIEW, variables | UPDATE_FIREWALLS, again=operation.name, progress=False)
+    run_playbook(playbook, arguments + PREVIEW, variables, again=operation.name, progress=False)
+
+
+def _play_pending(
+    operation: Operation, connections: Connections, directory: Path, answers: dict[str, Any], *, full: bool
+) -> None:
     """Runs the plays of site.yml whose hosts or inputs differ from their records, or all with `full`."""
-    variables = fencing_variables(operation.inventory, connections)
+    variables = cluster_variables(operation.inventory, connections)
+    if variables:  # they change the plays' inputs
+        run_playbook("preflight", [], variables, again=operation.name, record_in=directory)
     records = unchanged.Records(operation.inventory, connections, directory, variables)
     pending = records.everything() if full else records.pending()
     if not pending:
@@ -99,7 +127,7 @@ def _play_pending(operation: Operation, connections: Connections, directory: Pat
     while pending:
         if any(records.others(pending).values()):
             operation.say("\n".join(["Only these plays may have work:", *unchanged.describe(pending)]))
-        extra = {**variables, "converge_skipped": records.others(pending)}
+        extra = {**variables, **answers, "converge_skipped": records.others(pending)}
         records.forget(pending)
         try:
             run_playbook("site", [], extra, again=operation.name, record_in=directory)
