@@ -46,12 +46,6 @@ VERIFY_SECONDS = 30
 SMOKE_TEST_SECONDS = 20  # no request starts after this time
 CRASHED = 425  # from a server's queue, for a request whose process died
 CHECK_SECONDS = 180  # more than the program's own limit
-OUTDATED = {
-    "check": "incomplete",
-    "setting": "",
-    "message": "this host has only the checks of an older version until you run `bulkhead converge`",
-    "is_certain": False,
-}
 
 
 class DeployCluster(Pools, Protocol):
@@ -98,7 +92,7 @@ class RealDeployCluster(RealPools):
         super().__init__(inventory, connections, actions, application)
         self._application = application
         self._release = release  # has the archive to send; None if every host has the release
-        self._settings = settings or {}  # of the hosts whose release program can take them
+        self._settings = settings or {}
         self._have_packages = have_packages  # hosts with those of the release
         # Read here, so that an invalid setting is an error before anything is switched.
         self._switch_seconds, self._migrate_seconds = self._deadlines()
@@ -126,35 +120,23 @@ class RealDeployCluster(RealPools):
             settings = json.dumps(self._settings[host.name])
             return call(self._actions, host, f"configure {release}", START_TIMEOUT_SECONDS, settings)
 
-        return self._connections.map_hosts(
-            [self._inventory.host(name) for name in hosts if name in self._settings], send
-        )
+        return self._connections.map_hosts([self._inventory.host(name) for name in hosts], send)
 
     def check(self, host: str, release: str, say: Callable[[str], None]) -> None:
         """Raises RefusedError if a problem of the settings blocks the deploy."""
         live_settings.require_accepted(self._inventory, self._connections, self._inventory.host(host))
-        if host in self._settings:
-            checks.judge(
-                self._application.checks,
-                host,
-                self.load_settings(host, release)["problems"],
-                say,
-                command_line=self._inventory.command_line,
-            )
+        problems = self.load_settings(host, release)["problems"]
+        checks.judge(self._application.checks, host, problems, say, command_line=self._inventory.command_line)
 
     def pending_migrations(self, host: str, release: str) -> list[str] | None:
         """As Django reports them, for a release that the host has. None if it cannot."""
-        return (
-            self.load_settings(host, release, migrations=True).get("migrations")
-            if host in self._settings
-            else None
-        )
+        return self.load_settings(host, release, migrations=True).get("migrations")
 
     def load_settings(
         self, host: str, release: str, *, migrations: bool = False, trials: bool = False
     ) -> dict[str, list[Any]]:
         """The `problems` and `variables` of the settings, through each entry point that a pool uses. Also
-        the `migrations` and `trials` that are asked for, unless the host's programs are too old."""
+        the `migrations` and `trials` that are asked for."""
         application, inventory = self._application, self._inventory
         servers, workers = application_hosts(inventory, application)
         cluster = {
@@ -177,8 +159,6 @@ class RealDeployCluster(RealPools):
                 raise
             except HostError as error:
                 report = {"problems": [{"check": "load", "setting": "", "message": error.reason}]}
-            if isinstance(report, list):
-                report = {"problems": [*report, OUTDATED]}
             problems += report["problems"]
             variables.update(report.get("variables", ()))
             results |= {name: report[name] for name in extras if report.get(name) is not None}
