@@ -64,7 +64,7 @@ class RealMembers(Facade):
 
     def switch(self, leader: str, candidate: str, seconds: float) -> str:
         """Switches over. Returns why the candidate did not become the primary, or "" if it did."""
-        probe = Probe("switchover", "cd / && sudo -u postgres python3 -")
+        probe = Probe("switchover", "cd / && sudo -u postgres")
         result = probe.run(self._actions, self._hosts[leader], candidate, f"{seconds:g}", seconds=2 * seconds)
         return result.stdout.strip()
 
