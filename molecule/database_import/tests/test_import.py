@@ -186,7 +186,9 @@ def test_interrupted_cutover_leaves_the_source_live() -> None:
             testinfra.get_host("ansible://old1").check_output(
                 f"cd / && sudo -u postgres timeout 120 sh -c {shlex.quote(loop)}"
             )
-            testinfra.get_host(f"ansible://{primary}").check_output("pkill -KILL -x -f 'python3 -'")
+            testinfra.get_host(f"ansible://{primary}").check_output(
+                "pkill -KILL -x -f '/usr/bin/python3 -I [^ ]+ database_import'"
+            )
             output, _ = switch.communicate(timeout=60)
             session.stdin.close()  # its transaction is rolled back
         assert switch.returncode == 4, output

@@ -47,6 +47,15 @@ def test_converge_fails_although_its_last_play_is_skipped(hosts, how):
 
 
 @only_long
+def test_converge_installs_the_programs_and_repairs_them(hosts):
+    module = hosts.directory / "host2/local/bulkhead/installed/bulkhead/node/files.py"
+    text = module.read_text()
+    module.write_text("")
+    hosts.converge()
+    assert module.read_text() == text
+    assert "Nothing to do" in hosts.converge()
+
+
 def test_project_file_and_drift_that_returns_are_applied(hosts):
     grant_privilege(hosts)
     hosts.converge()

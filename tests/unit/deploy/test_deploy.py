@@ -104,6 +104,8 @@ class Nodes:
 
     def run(self, host: Host, command: str, **_: Any) -> Result:
         arguments = command.removeprefix(" ".join(interpreter())).split()
+        if arguments[:2] == ["cd", "/srv/shop/current"]:  # settings of the live release that would change
+            return Result("[]", "", 0)
         if arguments[0] == "cd":  # the files of migrations
             return Result(f"= {OLD}\n./m/migrations/0001.py\n= {ID}\n./m/migrations/0002.py\n", "", 0)
         if arguments[0] == "node":  # the probe for certificates that are due

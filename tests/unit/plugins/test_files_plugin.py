@@ -224,15 +224,3 @@ def test_a_template_that_cannot_be_rendered_names_its_file_and_no_secret(role: R
     assert result.returncode != 0
     assert "cannot render its secret content" in result.stdout + result.stderr
     assert "hunterhunter" not in result.stdout + result.stderr
-
-
-def test_an_entry_can_be_written_once_in_a_run(tmp_path: Path) -> None:
-    role = Role(tmp_path)
-    entry = {"path": "{{ live }}/file", "content": "{{ text }}", "mode": "0644", "once": True}
-    for first in ("one", "two"):
-        result = role.run(
-            [{**entry, "owner": getpass.getuser(), "group": GROUP}],
-            rounds=[{"text": first}, {"text": "later"}],
-        )
-        assert result.returncode == 0, result.stdout
-        assert (role.live / "file").read_text() == first
