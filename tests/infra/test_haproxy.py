@@ -79,7 +79,7 @@ def address(host: testinfra.host.Host, inventory: Inventory) -> str:
 
 def admin(host: testinfra.host.Host, command: str) -> str:
     program = (
-        "import sys; sys.path.insert(0, '/usr/local/lib/bulkhead/python'); "
+        "import sys; sys.path.insert(0, '/usr/local/lib/bulkhead/installed'); "
         "from bulkhead.node.load_balancers import haproxy_socket as runtime; "
         "print(runtime.ask(runtime.ADMIN_SOCKET, sys.argv[1]))"
     )
