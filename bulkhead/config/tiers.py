@@ -321,6 +321,7 @@ _RECORDS = (
         playbook="witnesses",
         step=90,
         majority=True,
+        units=("bulkhead-address-witness.service",),
         ports=(_GUARD_PORT,),
     ),
     Tier(

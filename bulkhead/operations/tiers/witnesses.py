@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import replace
 
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.service import LiveTier, Service
@@ -12,7 +11,6 @@ from bulkhead.operations.skeleton.service import LiveTier, Service
 class Witnesses(Membership):
     group = "witnesses"
     minimum = 0
-    more_units = ("bulkhead-address-witness.service",)
 
     def check_inventory(self, leaving: Collection[str]) -> None:
         self.minimum = 3 if set(self.hosts) - set(leaving) else 0
@@ -23,5 +21,4 @@ class Witnesses(Membership):
 
 
 def service(tier: LiveTier) -> Service:
-    # `status` does not require this unit, which older versions did not install.
-    return replace(tier, record=replace(tier.record, units=Witnesses.more_units)).without_drain()
+    return tier.without_drain()
