@@ -243,3 +243,19 @@ def test_the_reference_in_the_documentation_is_current() -> None:
         check=False,
     )
     assert process.returncode == 0, process.stderr
+
+
+@pytest.mark.parametrize(
+    ("fields", "pool", "megabytes"),
+    [
+        ({}, {}, 100),
+        ({}, {"buffered": False}, 100),
+        ({}, {"max_body_megabytes": None}, None),
+        ({}, {"buffered": False, "buffer_chunked": False}, None),
+        ({"storage": ["repositories"]}, {}, 100),
+        ({"storage": ["repositories"]}, {"buffered": False}, None),
+    ],
+)
+def test_request_bodies_are_limited_unless_they_stream(fields, pool, megabytes):
+    description = {"name": "shop", "source": "shop", "wsgi": "shop:app", "pools": {"web": pool}, **fields}
+    assert Application.model_validate(description).http_pools["web"].max_body_megabytes == megabytes
