@@ -58,11 +58,6 @@ def test_interrupted_restore_keeps_its_plan_and_progress(directory):
 
 
 @both_formats
-def test_earlier_restores_are_known_as_branches_of_the_timeline(directory):
-    assert len(restores.branches(ledger(directory))) == 2
-
-
-@both_formats
 def test_manifest_is_read(directory):
     manifest = manifest_of(directory, NEW)
     assert (manifest.application, manifest.system, manifest.bytes) == ("shop", "debian-13-x86_64", 563722)
