@@ -10,7 +10,7 @@ from bulkhead.operations.skeleton import playbooks
 from tests.stand_ins.hosts import FILES, HOSTS, StandInConnections
 
 
-def operation(inventory, name):
+def operation(inventory, name, **_):
     unlocked = lambda *_, **__: nullcontext()  # noqa: E731 - for two methods
     return SimpleNamespace(inventory=inventory, name=name, say=print, locked=unlocked, record=unlocked)
 
@@ -20,9 +20,9 @@ converge.Operation = operation
 converge.Connections = StandInConnections
 converge.load = lambda: SimpleNamespace(everyone={name: SimpleNamespace(name=name) for name in HOSTS})
 converge.check_files = lambda **_: None
-converge.fencing = playbooks.fencing = SimpleNamespace(
-    current=lambda *_: SimpleNamespace(serial=0), forget=lambda _: None
-)
+converge.cluster_variables = lambda *_: {}
+converge.consent.questions = lambda *_: []
+converge.consent.ask = lambda _operation, _questions, accepted: accepted
 try:
     converge.converge(None, full="--full" in sys.argv)
 except Error as error:

@@ -53,9 +53,10 @@ def test_converge_installs_the_programs_and_repairs_them(hosts):
     module.write_text("")
     hosts.converge()
     assert module.read_text() == text
-    assert "Nothing to do" in hosts.converge()
+    assert " 0 changed" in hosts.converge()
 
 
+@only_long
 def test_project_file_and_drift_that_returns_are_applied(hosts):
     grant_privilege(hosts)
     hosts.converge()
