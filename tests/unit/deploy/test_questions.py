@@ -5,8 +5,10 @@ import subprocess
 
 import pytest
 
+from bulkhead.cluster import archive
 from bulkhead.cluster.connections import Connections, Result
 from bulkhead.config.inventory import from_data
+from bulkhead.config.places import FILES
 from bulkhead.errors import CommandError, RefusedError
 from bulkhead.operations.commands.converge import applications
 from bulkhead.operations.releases.manifest import PROGRAM
@@ -42,7 +44,8 @@ class Server(Connections):
 
     def run(self, host, command, *, input=None, check=True, **_options):
         command = command.replace(" /srv/", f" {self.root}/srv/").replace(" /etc/", f" {self.root}/etc/")
-        command = command.replace(f"{PROGRAM} run python", self.launcher)
+        command = command.replace(PROGRAM.command("run", "python"), self.launcher)
+        command = command.replace(archive.directory(), str(FILES))
         process = subprocess.run(["sh", "-c", command], input=input or "", capture_output=True, text=True)
         if check and process.returncode:
             raise CommandError(host.name, command, process.returncode, process.stderr)

@@ -9,8 +9,8 @@ from __future__ import annotations
 import json
 import posixpath
 import shlex
-from pathlib import Path
 
+from bulkhead.cluster import archive
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.places import project
@@ -32,12 +32,13 @@ def unaccepted(inventory: Inventory, connections: Connections, host: Host) -> li
     """Returns a phrase for each change; none if the host has no live release."""
     application = inventory.checked_application()
     names = sorted(cluster_variables(application, inventory.variables.get("application_environment") or ()))
-    load = [PROGRAM.of(host.suffix), "run", "python", "-", application.wsgi or application.asgi or "", *names]
+    entry = application.wsgi or application.asgi or ""
+    load = PROGRAM.of(host.suffix).command("run", "python", "-", entry, *names)
+    script = f"{archive.directory()}/bulkhead/node/release/live_settings.py"
     result = connections.run(
         host,
         f"cd {_home(inventory)}/current && [ ! -e {_mark(inventory)} ] && "
-        f"[ ! -e venv/lib/python3.*/site-packages/{STARTUP_FILE} ] && {shlex.join(load)}",
-        input=Path(live_settings.__file__).read_text(),
+        f"[ ! -e venv/lib/python3.*/site-packages/{STARTUP_FILE} ] && {load} <{script}",
         timeout_seconds=LOAD_SECONDS,
         check=False,
     )
