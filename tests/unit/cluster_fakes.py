@@ -33,6 +33,7 @@ ADDRESSES = [
     {"name": "public2", "address": "192.0.2.102", "kind": "public", "owner": "lb2"},
     {"name": "internal", "address": "192.0.2.103", "kind": "internal", "owner": "lb1"},
 ]
+ON_EVERY_HOST = ("bulkhead-disk.service", "bulkhead-journal-tls.service")
 POOL = {"kind": "http", "port": 8001, "routes": [{"path": "/"}], "min_healthy": 1}
 
 

@@ -20,7 +20,7 @@ from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.outside import Answer
 from bulkhead.status.tiers.load_balancers import dns
 from bulkhead.status.view import view
-from tests.unit.cluster_fakes import parts_of
+from tests.unit.cluster_fakes import ON_EVERY_HOST, parts_of
 from tests.unit.config.test_application import TCP_POOL
 from tests.unit.config.test_preflight import World
 
@@ -82,7 +82,7 @@ def test_public_addresses_are_those_of_the_hosts():
 
 def test_status_does_not_require_keepalived():
     cluster = without_vips()
-    assert parts_of(cluster, cluster.host("lb1"))[1] == ["haproxy.service"]
+    assert parts_of(cluster, cluster.host("lb1"))[1] == ["haproxy.service", *ON_EVERY_HOST]
 
 
 @pytest.mark.parametrize(

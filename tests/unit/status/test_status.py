@@ -36,7 +36,7 @@ from bulkhead.status.render import render
 from bulkhead.status.report import DEGRADED, HEALTHY, OUTAGE, View
 from bulkhead.status.units import byte_count
 from bulkhead.status.view import view
-from tests.unit.cluster_fakes import parts_of
+from tests.unit.cluster_fakes import ON_EVERY_HOST, parts_of
 
 
 def see(gathered: Facts, environment: Inventory | None = None) -> View:
@@ -836,7 +836,7 @@ def test_unresponsive_haproxy_is_not_alive() -> None:
 def test_each_group_is_probed_for_its_services() -> None:
     environment = inventory()
     everywhere = ["units", "disks", "certificates", "version", "fence", "uploads_journal", "firewall"]
-    common = {"bulkhead-disk.service", "bulkhead-journal-tls.service"}
+    common = set(ON_EVERY_HOST)
     parts, services = parts_of(environment, environment.host("builder1"))
     assert (parts, set(services)) == (everywhere, common)
     parts, services = parts_of(environment, environment.host("lb1"))

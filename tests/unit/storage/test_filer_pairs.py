@@ -27,7 +27,7 @@ from bulkhead.operations.tiers.filer_pairs import Pairs
 from bulkhead.operations.tiers.filers import _FilerService
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.view import view
-from tests.unit.cluster_fakes import parts_of
+from tests.unit.cluster_fakes import ON_EVERY_HOST, parts_of
 from tests.unit.config.test_preflight import World
 from tests.unit.core.test_hosts import survey
 
@@ -148,7 +148,11 @@ def test_status_names_the_next_command(states: tuple[FilerState | None, ...], co
 
 def test_standby_needs_no_nfs_server() -> None:
     cluster = inventory(GROUPS, volumes=[VOLUME])
-    assert parts_of(cluster, cluster.host("nfs2"))[1] == ["filer-watch.service", "filer-drbd.service"]
+    assert parts_of(cluster, cluster.host("nfs2"))[1] == [
+        "filer-watch.service",
+        "filer-drbd.service",
+        *ON_EVERY_HOST,
+    ]
 
 
 @pytest.mark.parametrize(
