@@ -219,7 +219,7 @@ class Connections:
         """The hosts that have run a program or probe, and that another version of Bulkhead has converged."""
         # Asks those again, because a converge may have run since. A host that has died does not count.
         hosts = list(self._outdated.values())
-        results = self.map_hosts(hosts, self._require_archive)
+        results = self.map_hosts(hosts, self.require_archive)
         return [host for host in hosts if host.name in self._outdated and results[host.name] is None]
 
     def _failure(self, host: Host, command: str, result: Result) -> HostError:
@@ -300,7 +300,7 @@ class Connections:
         if archive.directory() not in full:
             return self._execute(host, full, shown, input, receive, timeout_seconds)
         if not isinstance(input, str | bytes | Future | None):
-            self._require_archive(host)  # a stream cannot be sent twice
+            self.require_archive(host)  # a stream cannot be sent twice
         place = self._archives.get(host.name)
         for _ in range(ARCHIVE_ATTEMPTS):
             command = archive.guarded(full, place or archive.directory())
@@ -320,7 +320,8 @@ class Connections:
             host.name, f"Bulkhead's programs were uploaded, but the SSH user cannot read {place}."
         )
 
-    def _require_archive(self, host: Host) -> None:
+    def require_archive(self, host: Host) -> None:
+        """Uploads this version's programs if the host lacks them, and notes whether it is outdated."""
         self.run(host, f"test -d {archive.directory()}", sudo=False)
 
     def _upload(self, host: Host, lacking: str | None) -> str:

@@ -13,7 +13,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory, check_files, load
 from bulkhead.errors import FailedError, SettingsError
 from bulkhead.operations.commands.converge import applications, consent, unchanged
-from bulkhead.operations.skeleton.operation import Operation, print_line
+from bulkhead.operations.skeleton.operation import Operation, print_line, require_converged
 from bulkhead.operations.skeleton.playbooks import (
     PLAYBOOKS,
     UPDATE_FIREWALLS,
@@ -83,6 +83,9 @@ def converge(
                 playbook, arguments + (PREVIEW if dry_run else []), extra, again=name, progress=not dry_run
             )
             return
+        if tier and not dry_run:  # it would install this version's programs beside the other tiers' old state
+            connections.map_hosts(operation.inventory.everyone.values(), connections.require_archive)
+            require_converged(operation.inventory, connections, exempt=())
         questions = consent.questions(operation, connections, playbook)
         accepted = consent.ask(operation, questions, accepted)
         if dry_run:
