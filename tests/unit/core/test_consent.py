@@ -69,7 +69,7 @@ def test_explicit_firewall_setting_is_an_answer(enabled):
 
 
 def test_only_disks_below_their_reserve_are_named(monkeypatch):
-    monkeypatch.setattr(disks, "reserve_megabytes", lambda: {"db1": 4000, "db2": 4000})
+    monkeypatch.setattr(disks, "evaluated", lambda hosts, _: {host: {disks.VARIABLE: 4000} for host in hosts})
     hosts = hosts_that_print({"db1": "Avail\n9000\n3999\n", "db2": "Avail\n4000\n"})
     (question,) = disks.questions(inventory(), hosts)
     assert ("db1" in question.message, "db2" in question.message) == (True, False)

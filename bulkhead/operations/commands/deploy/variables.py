@@ -11,7 +11,8 @@ from bulkhead.config import inventory
 from bulkhead.config.description.derived_settings import FIXED
 from bulkhead.config.inventory import Select
 from bulkhead.config.sources.ansible_values import is_secret
-from bulkhead.operations.commands.deploy.environment import ENVIRONMENT, evaluated
+from bulkhead.config.sources.templates import evaluated
+from bulkhead.operations.commands.deploy.environment import ENVIRONMENT
 from bulkhead.operations.skeleton.operation import print_line
 from bulkhead.operations.tiers.application.facts import application_hosts
 
