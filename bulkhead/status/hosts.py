@@ -145,7 +145,9 @@ def failed_units(judge: Judge) -> Mapping[str, tuple[str, ...]]:
 
 
 def firewalls(judge: Judge) -> None:
-    if exposed := [node.host for node in judge.facts.nodes.values() if node.firewall is False]:
+    """A host that needs a converge gets its firewall from that."""
+    nodes = judge.facts.nodes.values()
+    if exposed := [node.host for node in nodes if node.firewall is False and not node.outdated]:
         message = f"the firewall is off on {listed(exposed)}, or would be after a reboot"
         judge.report(Code.firewall_off, exposed, message, judge.converge("firewall"))
 
