@@ -64,7 +64,7 @@ def killed(*arguments: str, when: Callable[[], object], poll_seconds: float = 1)
                 step = "the step at which to kill the command"
                 wait_until(
                     lambda: process.poll() is not None or when(),
-                    RECOVERY_SECONDS,
+                    COMMAND_SECONDS,
                     step,
                     poll_seconds=poll_seconds,
                 )
