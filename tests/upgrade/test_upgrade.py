@@ -10,7 +10,7 @@ import shlex
 import socket
 import subprocess
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -32,7 +32,7 @@ RELEASED = (
 )
 APPLICATIONS = ("journal", "blog")
 HOSTS = ("host1", "host2", "host3")
-OPENED_PORT, FORGOTTEN_PORT = 9998, 9999  # of the operator's own services
+OPENED_PORT, FORGOTTEN_PORT = 9998, 9997  # of the operator's own services
 NUMBER = 7  # of a row and an upload that the release stored
 
 
@@ -100,10 +100,16 @@ def greeting():
     return re.search(r"greeting: (\w+)", output)[1]
 
 
+def poll(host, command):
+    """Like on(), but without the log, to which a running converge writes too."""
+    ssh = ("ssh", "-F", str(STATE / "ssh_config"), "-o", "ControlPath=none", host, f"sudo {command}")
+    return subprocess.run(ssh, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False).stdout
+
+
 def etcd_version(host):
     """Empty while the member restarts."""
     curl = f"curl --silent --cacert /etc/bulkhead/pki/ca.crt https://{host}:2379/version"
-    return json.loads(on(host, f"{curl} || echo {{}}")).get("etcdserver", "")
+    return json.loads(poll(host, curl) or "{}").get("etcdserver", "")
 
 
 def is_reachable(port):
@@ -120,6 +126,14 @@ def identify(ledger):
 
 @pytest.fixture(scope="module", autouse=True)
 def stored():
+    """Saved, so that single tests can be repeated on kept hosts."""
+    file = STATE / "stored.json"
+    if not file.exists():
+        file.write_text(json.dumps(asdict(store_with_release())))
+    return Stored(**json.loads(file.read_text()))
+
+
+def store_with_release():
     for name in APPLICATIONS:
         client = site(name)
         for address in client.addresses:
@@ -179,11 +193,15 @@ def test_interrupted_upgrade_resumes_and_fails_no_request(stored):
     converge = ("converge", "--yes", "--accept", "ports,uploads,settings")
     old = etcd_version("host1")
 
-    def has_new_etcd():
-        return any(etcd_version(host) not in (old, "") for host in HOSTS)
+    def has_first_new_etcd():
+        return etcd_version("host3") not in (old, "")
+
+    def is_first_broker_restarting():
+        return "activating" in poll("host1", "systemctl is-active rabbitmq-server")
 
     with no_failed_request("the upgrade"):
-        killed(*converge, when=has_new_etcd, poll_seconds=2)
+        killed(*converge, when=has_first_new_etcd, poll_seconds=2)
+        killed(*converge, when=is_first_broker_restarting, poll_seconds=3)
         bulkhead(*converge)
         healthy_status()
     assert backup_hosts() == stored.backup_hosts
