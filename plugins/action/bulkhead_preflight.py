@@ -129,7 +129,8 @@ def _problems(playbook: Path, task_vars: Mapping[str, Any], templar: Templar) ->
     ]
     files = own_files(Path(source).resolve() for source in task_vars.get("ansible_inventory_sources", ()))
     problems += typos(files, NAMES.union(in_vault, *specs.values()))
-    for line in obsolete(files):
+    is_repeated = "converge_skipped" in task_vars  # a converge has run this play before its others
+    for line in () if is_repeated else obsolete(files):
         Display().display(f"WARNING: {line}", color=COLOR_WARN)
     if not problems and (directory := recording.directory()):
         inputs = _inputs([play for play in plays if play.pattern != "localhost"], cluster, evaluators)

@@ -44,9 +44,12 @@ def ask(operation: Operation, pending: list[Question], accepted: Collection[str]
         if question.topic not in accepted and not (operation.yes and question.yes_answers)
     ]
     for question in pending:
-        operation.say(question.message)
         if question in unanswered:
-            operation.say(f"{question.hint}\n")
+            operation.say(f"\n[{question.topic}] {question.message}\n  {question.hint}")
+        else:
+            operation.say(f"\n[{question.topic}, accepted] {question.message}")
+    if pending:
+        operation.say("")
     needed = ",".join(topic for topic in TOPICS if topic in {*accepted, *(one.topic for one in unanswered)})
     if operation.dry_run:
         return set(accepted)

@@ -121,7 +121,9 @@ def _play_pending(
     """Runs the plays of site.yml whose hosts or inputs differ from their records, or all with `full`."""
     variables = cluster_variables(operation.inventory, connections)
     if variables:  # they change the plays' inputs
-        run_playbook("preflight", [], variables, again=operation.name, record_in=directory)
+        run_playbook(
+            "preflight", [], {**variables, "converge_skipped": {}}, again=operation.name, record_in=directory
+        )
     records = unchanged.Records(operation.inventory, connections, directory, variables)
     pending = records.everything() if full else records.pending()
     if not pending:
