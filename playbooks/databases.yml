@@ -11,6 +11,12 @@
     __has_repository: >-
       {{ pgbackrest_key | length > 0 and inventory_hostname in pgbackrest_hosts | map(attribute='name') }}
   tasks:
+    - name: Check that the backups stay where they are
+      ansible.builtin.include_role:
+        name: pgbackrest
+        tasks_from: location
+      when: pgbackrest_key | length > 0 and inventory_hostname in pgbackrest_members | map(attribute='name')
+
     - name: Finish the play on hosts without a repository
       bulkhead_checkpoint: {end_of_play: true}
       when: not __has_repository

@@ -33,6 +33,13 @@
       {{ (group_names | reject('eq', 'backups') + (['backups'] if __packages_backs_up else []))
          | select('in', __packages_by_tier) | map('extract', __packages_by_tier) }}
   tasks:
+    # In site.yml, the firewall is next, and would close the port of a repository that moves.
+    - name: Check that the backups stay where they are
+      ansible.builtin.include_role:
+        name: pgbackrest
+        tasks_from: location
+      when: __packages_backs_up
+
     # A preset applies to new packages only. Each role enables its service when it has configured it.
     - name: Keep new services from starting at boot with Debian's configuration
       bulkhead_files:

@@ -217,8 +217,13 @@ def test_hosts_have_the_defaults():
 
 
 def test_second_converge_asks_and_changes_nothing():
-    bulkhead("converge")
-    recap = run("ansible-playbook", str(FILES / "playbooks/site.yml")).partition("PLAY RECAP")[2]
+    assert " 0 changed on 3 hosts" in bulkhead("converge", "--full")
+
+
+def test_plain_playbook_refuses_to_move_the_backups():
+    output = run("ansible-playbook", str(FILES / "playbooks/site.yml"), exit_code=2)
+    assert "group `backups`" in " ".join(output.split())
+    recap = output.partition("PLAY RECAP")[2]
     assert recap.count("changed=0") == recap.count("changed=") > 0, recap
 
 
