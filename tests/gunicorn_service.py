@@ -24,7 +24,7 @@ import os
 import sys
 
 sys.path.insert(0, {root!r})
-from bulkhead.node.{module} import ReleaseWorker
+from bulkhead.node.application.{module} import ReleaseWorker
 from bulkhead.node.application.release_gate import replace_retired
 
 worker_class = ReleaseWorker
