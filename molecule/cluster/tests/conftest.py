@@ -31,6 +31,6 @@ def nodes(inventory, fab) -> Iterator[Nodes]:  # type: ignore[no-untyped-def]  #
     lab_nodes.heal()
     if lab_nodes.touched & {host.name for host in inventory.hosts("load_balancers")}:
         fail_back(fab, 120)
-    if lab_nodes.was_touched:
+    if lab_nodes.touched:
         # A restarted broker must first fetch the messages that its queues received meanwhile.
         wait_until_healthy(300)

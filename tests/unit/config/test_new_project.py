@@ -145,7 +145,8 @@ def test_changed_or_revoked_key_is_never_trusted(tmp_path: Path, key: paramiko.P
 
 
 def test_probe_describes_this_machine() -> None:
-    process = subprocess.run([sys.executable, "-"], input=survey.PROBE.source, capture_output=True, text=True)
+    launch = [sys.executable, "-c", "from bulkhead.node.launch import main; main()", survey.PROBE.name]
+    process = subprocess.run(launch, input="{}", capture_output=True, text=True)
     facts = Facts(**json.loads(process.stdout))
     assert (facts.system.split()[0], facts.architecture) == ("debian", os.uname().machine)
     assert "127.0.0.1" not in facts.interfaces

@@ -195,7 +195,7 @@ MISTAKES: list[tuple[dict[str, object], str]] = [
     ({"sourec": "a"}, "x: unknown fields sourec"),
     (
         {"source": "a"},
-        "x: set one of directory, absent, template, source, content, not source and content",
+        "x: set one of directory, absent, template, source, content, programs, not source and content",
     ),
     ({"keep": "yes please"}, "x: keep must be true or false"),
 ]
