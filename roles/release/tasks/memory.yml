@@ -1,6 +1,6 @@
 ---
 - name: Read the memory limits and peaks
-  ansible.builtin.shell: # noqa: command-instead-of-shell
+  ansible.builtin.shell: # noqa: command-instead-of-shell  # the filter returns a pipeline
     cmd: "{{ 'memory' | node_probe }}"
   register: __release_memory_use
   changed_when: false # read-only
