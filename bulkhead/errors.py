@@ -41,6 +41,10 @@ class RefusedError(Error):
     exit_code = 3
 
 
+class NoReleaseError(RefusedError):
+    """The operation acts on the live release, and nothing has been deployed yet."""
+
+
 class FailedError(Error):
     """The operation started and failed; the message gives the current state."""
 

@@ -90,7 +90,7 @@ COMMANDS = {
     "Several applications": ("app.add", "app.remove", "app.delete"),
     "Secrets": ("secrets", "secrets.edit", "settings.import", "secrets.rekey", "secrets.replace-ca"),
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
-    "Inspect": ("queues", "volumes", "releases", "ledger", "lb.invariants"),
+    "Inspect": ("queues", "volumes", "releases", "ledger", "app.warnings", "lb.invariants"),
     "Alerts": ("alerts.test", "silence"),
     "Hosts": (
         "patch",

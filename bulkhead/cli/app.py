@@ -6,7 +6,7 @@ from invoke.collection import Collection
 from invoke.context import Context
 
 from bulkhead.cli.selection import ONE, one
-from bulkhead.cli.session import session
+from bulkhead.cli.session import connected, session
 from bulkhead.terminal.tasks import operation
 
 
@@ -42,6 +42,15 @@ def check(_context: Context, json: bool = False, try_: bool = False, app: str | 
     with session("app.check", yes=True, dry_run=False, select=one(app)) as (started, connections):
         connections.fail_fast = True
         operate(started, connections, as_json=json, try_services=try_)
+
+
+@operation(app=ONE)
+def warnings(_context: Context, app: str | None = None) -> None:
+    """List the warnings of the last deploy in full."""
+    from bulkhead.operations.commands.deploy.last_warnings import show
+
+    with connected(select=one(app)) as (inventory, connections):
+        show(inventory, connections)
 
 
 @operation(app=ONE)
@@ -93,4 +102,4 @@ def delete(_context: Context, name: str, yes: bool = False, dry_run: bool = Fals
         operate(*started, name)
 
 
-collection = Collection("app", inspect, check, run, restart, add, remove, delete)
+collection = Collection("app", inspect, check, warnings, run, restart, add, remove, delete)

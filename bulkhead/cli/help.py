@@ -68,6 +68,7 @@ EXAMPLES = {
     "app.inspect": "../shop",
     "app.restart": "",
     "app.run": "python manage.py createsuperuser",
+    "app.warnings": "",
     "brokers.restart": "--dry-run",
     "check": "",
     "cloud.apply": "--dry-run",

@@ -49,7 +49,7 @@ class Operation:
 def operation(entries: Sequence[Entry], *, running: bool) -> Operation:
     """`running`: it still holds the lock, so it may still finish."""
     first, last = entries[0], entries[-1]
-    steps = [entry for entry in entries if entry["event"] not in ("began", "ended")]
+    steps = [entry for entry in entries if entry["event"] not in ("began", "warned", "ended")]
     ended = last if last["event"] == "ended" else None
     if ended is not None:
         result = ENDS.get(str(ended["result"]), "failed")

@@ -37,6 +37,14 @@ def own_settings(
     }
 
 
+def with_values(settings: Settings, changes: Mapping[str, str | None]) -> Settings:
+    """The settings with these plain values instead of their own. None removes one."""
+    if not changes:
+        return settings
+    values = {**settings["values"], **changes}
+    return {**settings, "values": {name: value for name, value in values.items() if value is not None}}
+
+
 def converged_fields(application: Mapping[str, Any]) -> dict[str, str]:
     """A digest of each field that only a converge applies."""
     fields = {name: value for name, value in application.items() if name not in DEPLOYED_FIELDS}

@@ -40,7 +40,7 @@ def operate(
         report = cluster.load_settings(host.name, release.id, migrations=True, trials=try_services)
     if as_json:
         print(json.dumps({"release": release.id, "host": host.name, **report}, indent=2))
-    checks.judge(application.checks, host.name, report["problems"], say, is_brief=False)
+    checks.judge(application.checks, host.name, report["problems"], say)
     if pending := report.get("migrations"):
         say(f"  A deploy applies {plural(len(pending), 'migration')}: {listed(pending)}")
     if try_services:

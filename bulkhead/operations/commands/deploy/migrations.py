@@ -11,7 +11,7 @@ from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.errors import HostError
 from bulkhead.operations.commands.deploy import restore_warning
 from bulkhead.operations.commands.deploy.plan import DeployPlan
-from bulkhead.operations.releases.migrations import is_migration
+from bulkhead.operations.releases.migrations import MAX_LISTED, by_app, is_migration
 from bulkhead.operations.releases.store.local import manifest_of
 
 # Prints "= RELEASE", then the release's migration files. A release that is not on the host has none.
@@ -22,7 +22,6 @@ LIST = (
 
 NEW = "    new: "
 _NONE = "    no new migrations"
-_MOST_LISTED = 20
 
 
 def parse(output: str) -> dict[str, set[str]]:
@@ -43,11 +42,28 @@ def new_lines(
     """Returns lines for the plan. `new` is None if the release's files are not known yet."""
     if new is None:
         return ["    new migrations are unknown until the release is uploaded"]
-    lines, known_apps = [], set(map(posixpath.dirname, old))
-    for path in sorted(set(new) - set(old)):
-        lines.append(f"{NEW}{path}")
-        if risks and posixpath.dirname(path) in known_apps:  # the tables of a new app are not in use
-            lines += [f"      {risk}" for risk in risks.get(path, ())]
+    paths, risks = sorted(set(new) - set(old)), _in_use(risks, old)
+    apps = [posixpath.basename(path.rpartition("/migrations/")[0]) or "." for path in paths]
+    return _lines({path: risks.get(path, ()) for path in paths}, apps)
+
+
+def _in_use(risks: Mapping[str, Sequence[str]] | None, old: Collection[str]) -> dict[str, Sequence[str]]:
+    """Returns the risks without those of old migrations, and of new apps, whose tables are not in use."""
+    known_apps = set(map(posixpath.dirname, old))
+    return {
+        path: lines if posixpath.dirname(path) in known_apps and path not in old else ()
+        for path, lines in (risks or {}).items()
+    }
+
+
+def _lines(risks: Mapping[str, Sequence[str]], apps: Sequence[str]) -> list[str]:
+    """`risks` has every new migration. Many are counted, and only the risky ones are named."""
+    are_many = len(risks) > MAX_LISTED
+    lines = [f"{NEW}{by_app(apps)}"] if are_many else []
+    for migration, own in risks.items():
+        if own or not are_many:
+            lines.append(f"    among them: {migration}" if are_many else f"{NEW}{migration}")
+            lines += [f"      {risk}" for risk in own]
     return lines or [_NONE]
 
 
@@ -55,18 +71,14 @@ def _pending_lines(
     pending: Sequence[str], old: Collection[str], risks: Mapping[str, Sequence[str]] | None
 ) -> list[str]:
     """`pending`: as `app.0002_name`. Only the source's own migrations have known risks."""
-    if not old and len(pending) > _MOST_LISTED:
-        return [f"{NEW}{len(pending)} migrations"]
-    lines, known_apps = [], set(map(posixpath.dirname, old))
+    by_migration, risks = {}, _in_use(risks, old)
     for migration in pending:
-        lines.append(f"{NEW}{migration}")
         # An app's label need not be the name of its directory.
         label, _, name = migration.partition(".")
-        paths = [path for path in risks or () if path.endswith(f"/{name}.py")]
-        for path in [path for path in paths if label in path.split("/")] or paths:
-            if risks and posixpath.dirname(path) in known_apps and path not in old:
-                lines += [f"      {risk}" for risk in risks[path]]
-    return lines or [_NONE]
+        paths = [path for path in risks if path.endswith(f"/{name}.py")]
+        paths = [path for path in paths if label in path.split("/")] or paths
+        by_migration[migration] = [risk for path in paths for risk in risks[path]]
+    return _lines(by_migration, [migration.partition(".")[0] for migration in pending])
 
 
 def added(
@@ -98,8 +110,8 @@ def added(
     if new is None and manifest and (from_work_tree or manifest.migration_risks is not None):
         new = manifest.migrations
     lines = new_lines(new, files.get(str(node.current), ()), manifest.migration_risks if manifest else None)
-    if node.current is None and len(lines) > 1:  # the first release
-        lines = [f"{NEW}all that the database lacks. The source has {len(lines)}, without its libraries"]
+    if node.current is None and new and len(new) > 1:  # the first release
+        lines = [f"{NEW}all that the database lacks. The source has {len(new)}, without its libraries"]
     servers = [other.host for other in candidates if other.has_pools and plan.target.id in other.sha256]
     pending = ask_django(servers[0], plan.target.id) if ask_django and servers else None
     if pending is not None:

@@ -10,7 +10,7 @@ from bulkhead.cluster.history import SERVED, Entry, Left, left_by
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.errors import RefusedError
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK
-from bulkhead.operations.releases.migrations import that_ran
+from bulkhead.operations.releases.migrations import in_entry
 from bulkhead.operations.tiers.app_servers.pools import Mark
 
 
@@ -40,7 +40,7 @@ def ran_since(operations: Sequence[Sequence[Entry]], release: str | None) -> lis
     for entries in operations:
         for entry in entries:
             if entry["event"] == "migrated":
-                ran += that_ran(str(entry["said"]))
+                ran += in_entry(entry)
         if entries[-1].get("result") in SERVED and entries[0]["operation"] in (DEPLOY, ROLLBACK):
             ran = ran if release not in (None, entries[0].get("release")) else []
     return ran

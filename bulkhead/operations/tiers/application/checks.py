@@ -9,6 +9,7 @@ from typing import Any
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.description.checks import Checks
 from bulkhead.errors import RefusedError
+from bulkhead.operations.releases.known_warnings import SETTINGS, KnownWarnings
 
 HINTS = {
     "debug": "Set DEBUG = False in the overlay.",
@@ -19,7 +20,6 @@ HINTS = {
     "uploads": "In the overlay: UPLOADS_REPLACE_STORAGE = True",
     "load": "Fix the cause, or add the missing setting to the description.",
 }
-MAX_BRIEF_WARNINGS = 10
 
 
 def judge(
@@ -28,24 +28,28 @@ def judge(
     problems: Iterable[Mapping[str, Any]],
     say: Callable[[str], None],
     *,
-    is_brief: bool = True,
+    known: KnownWarnings | None = None,
     command_line: CommandLine = WITHOUT_APP,
 ) -> None:
-    """Raises RefusedError if a problem blocks the deploy. `is_brief`: warnings come without their fixes."""
+    """Raises RefusedError if a problem blocks the deploy.
+
+    With `known`, as in a deploy, only new warnings are printed, and without their fixes.
+    """
     unique = {problem["message"]: problem for problem in problems}.values()
     remaining = [problem for problem in unique if not checks.waives(problem["check"], problem["setting"])]
     empty = [problem["setting"] for problem in remaining if problem["check"] == "empty"]
     errors = [problem for problem in remaining if problem.get("is_certain", True)]
     warnings = [problem for problem in remaining if problem not in errors and problem["check"] != "empty"]
+    heading = f"WARNING: check these settings, as loaded on {host} (docs/checks.md):"
     lines = []
-    if warnings:
-        lines.append(f"WARNING: check these settings, as loaded on {host} (docs/checks.md):")
-        lines += _lines(warnings[:MAX_BRIEF_WARNINGS] if is_brief else warnings, with_fixes=not is_brief)
-        if is_brief:
-            lines.append(f"  {len(warnings)} in all. For the fixes, run: {command_line('app.check')}")
-    elif not errors:
+    if known:
+        if known.report(SETTINGS, [_summary(problem) for problem in warnings], say, heading=heading):
+            lines.append(f"  For the fixes, run: {command_line('app.check')}")
+    elif warnings:
+        lines += [heading, *_with_fixes(warnings)]
+    if not warnings and not errors:
         lines.append(f"  The settings passed the checks on {host}")
-    if empty and not is_brief:
+    if empty and not known:
         text = f"empty: the settings read these variables, which have no value: {', '.join(empty)}"
         lines += textwrap.wrap(text, 110, initial_indent="  ", subsequent_indent="    ")
     for line in lines:
@@ -53,18 +57,20 @@ def judge(
     if errors:
         waiver = errors[0]["setting"].partition(".")[0] or errors[0]["check"]
         raise RefusedError(
-            "\n".join(
-                [f"The settings on {host} are not safe for production:", *_lines(errors, with_fixes=True)]
-            )
+            "\n".join([f"The settings on {host} are not safe for production:", *_with_fixes(errors)])
             + "\n  No migration ran, and no host was switched.",
             hint=f"Fix them, or waive a check or a setting in application.checks: waive: [{waiver}]",
         )
 
 
-def _lines(problems: Sequence[Mapping[str, Any]], *, with_fixes: bool) -> list[str]:
+def _summary(problem: Mapping[str, Any]) -> str:
+    return f"{problem['check']}: {problem['message']}"
+
+
+def _with_fixes(problems: Sequence[Mapping[str, Any]]) -> list[str]:
     lines = []
     for problem in problems:
-        lines.append(f"  {problem['check']}: {problem['message']}")
-        if with_fixes and (fix := problem.get("fix") or HINTS.get(problem["check"])):
+        lines.append(f"  {_summary(problem)}")
+        if fix := problem.get("fix") or HINTS.get(problem["check"]):
             lines.append(f"    {fix}")
     return lines

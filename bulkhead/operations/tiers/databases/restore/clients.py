@@ -14,7 +14,7 @@ from bulkhead.cluster.programs import Probe, Program
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import Error, FailedError
-from bulkhead.operations.releases.migrations import RAN, that_ran
+from bulkhead.operations.releases.migrations import RAN, in_entry
 from bulkhead.operations.releases.store import live_release
 from bulkhead.status import facts
 
@@ -61,13 +61,13 @@ def migrations_in(past: Sequence[Sequence[Entry]], at: float) -> list[str]:
         for entries in past
         for entry in entries
         if entry["event"] == "migrated" and entry["at"] > since
-        for line in _lines(str(entry["said"]))
+        for line in _lines(entry)
     ]
 
 
-def _lines(output: str) -> list[str]:
+def _lines(entry: Entry) -> list[str]:
     """One line for each of Django's migrations, or one for all of another program."""
-    lines = that_ran(output)
+    lines = in_entry(entry)
     return lines if all(line.startswith(RAN) for line in lines) else lines[:1]
 
 
