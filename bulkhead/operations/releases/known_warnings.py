@@ -13,7 +13,7 @@ from bulkhead.cluster.ledger import Record
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.terminal.text import plural
 
-SOURCE, BUILD, SETTINGS, PAGES = "source", "build", "settings", "pages"
+SOURCE, BUILD, RELEASE, SETTINGS, PAGES = "source", "build", "release", "settings", "pages"
 EVENT = "warned"
 MAX_SHOWN = 10
 MAX_KEPT, MAX_CHARACTERS = 100, 1000  # etcd limits the size of an entry
