@@ -13,6 +13,7 @@ import signal
 import socket
 import sys
 import threading
+import uuid
 from typing import Any
 
 from bulkhead.node.application import error_log, task_signals
@@ -80,12 +81,29 @@ def heed_signals(app: Any) -> None:
     app.steps["consumer"].add(WakeOnSignal)
 
 
+def own_control_queue(app: Any) -> None:
+    """Gives each connection a control queue of its own, which lives and dies with it on the same broker.
+
+    Celery reuses one name. That queue is not replicated: while its broker is dead, or still holds the old
+    connection, the worker could not declare it, and would consume nothing.
+    """
+    mailbox = app.control.mailbox
+    named = mailbox.get_queue
+
+    def get_queue(hostname: str) -> Any:
+        queue = named(f"{hostname}.{uuid.uuid4().hex[:8]}")
+        queue.exclusive, queue.durable = True, False
+        return queue
+
+    mailbox.get_queue = get_queue
+
+
 def leave_at_once(signals: Any) -> None:
     """Skips two delays at shutdown. Once all tasks have finished, each process of the pool would sleep for a
     second before it exits, and the worker itself would check for more work for another second."""
 
     def leave(sender: Any = None, exitcode: int | None = None, **_: Any) -> None:
-        os._exit((exitcode if sender is None else sender.exitcode) or 0)
+        os._exit(getattr(sender, "exitcode", exitcode) or 0)
 
     signals.worker_process_shutdown.connect(leave, weak=False)
     signals.worker_shutdown.connect(leave, weak=False)
@@ -113,6 +131,7 @@ def main(arguments: list[str]) -> None:
     watch = Watch(options.queue)
     signals.worker_ready.connect(watch.start, weak=False)
     heed_signals(app)
+    own_control_queue(app)
     count_by_consumer(app)
     delay_in_broker(app, options.queue)
     leave_at_once(signals)
