@@ -19,3 +19,4 @@ class DeployRequest:
     skip: str | None = None  # hosts, comma-separated
     ref: str | None = None  # of the source, instead of the description's
     source: str | None = None  # a directory, instead of the description's
+    keeps_release: bool = False  # only the settings change; nothing is built or migrated
