@@ -84,11 +84,12 @@ namespace = Collection(
 COMMANDS = {
     "Every day": (
         *("status", "logs", "dashboard", "deploy", "rollback", "app.run", "app.restart"),
-        *("settings", "secrets.set", "ssh", "db.shell", "converge"),
+        *("settings", "settings.set", "secrets.set", "ssh", "db.shell", "converge"),
     ),
     "Start": ("new", "environment.add", "app.inspect", "app.check", "check", "lab.up", "lab.down"),
     "Several applications": ("app.add", "app.remove", "app.delete"),
-    "Secrets": ("secrets", "secrets.edit", "settings.import", "secrets.rekey", "secrets.replace-ca"),
+    "Settings": ("settings.unset", "settings.apply", "settings.import"),
+    "Secrets": ("secrets", "secrets.edit", "secrets.rekey", "secrets.replace-ca"),
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
     "Inspect": ("queues", "volumes", "releases", "ledger", "app.warnings", "lb.invariants"),
     "Alerts": ("alerts.test", "silence"),

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 
 from bulkhead.cli import namespace
 from bulkhead.cli.options import short_name
+from bulkhead.terminal.tasks import SEPARATOR
 
 RUN = "app.run"
 ENVIRONMENT = "--environment"
@@ -26,6 +27,7 @@ SYNONYMS = {
     **dict.fromkeys(("ps", "health"), "status"),
     **{name: f"db.{name}" for name in ("backup", "restore")},
     "restart": "app.restart",
+    **{f"config{mark}{name}": f"settings.{name}" for mark in ":." for name in ("set", "unset")},
 }
 
 
@@ -63,6 +65,8 @@ def normalized(arguments: Sequence[str]) -> list[str]:
             before += option
         else:
             options += ["--follow"] if [command, *option] == ["logs", "--tail"] else option
+    if task.variadic and operands:
+        operands = [SEPARATOR.join(operands)]
     optional = operands[len(task.positional) :]
     if len(optional) > bool(task.optional_operand) or NAMES.intersection(optional):
         return unchanged

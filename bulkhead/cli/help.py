@@ -18,6 +18,7 @@ PLACEHOLDERS = {
     "allow": "ADDRESSES",
     "app": "NAME",
     "app-directory": "DIRECTORY",
+    "assignments": "NAME=VALUE...",
     "bake": "SECONDS",
     "batches": "SIZES",
     "canary": "COUNT",
@@ -56,6 +57,7 @@ COMMAND_PLACEHOLDERS = {
     ("drill", "what"): "FAULT",
     ("lab.up", "hosts"): "COUNT",
     ("repos.move", "name"): "REPOSITORY",
+    ("settings.unset", "names"): "NAME...",
 }
 
 # The arguments of each command's example.
@@ -128,6 +130,9 @@ EXAMPLES = {
     "secrets.edit": "",
     "secrets.set": "EMAIL_URL",
     "settings": "",
+    "settings.apply": "--dry-run",
+    "settings.set": "LOG_LEVEL=info SITE_NAME='My shop'",
+    "settings.unset": "LOG_LEVEL",
     "settings.import": "../shop/.env",
     "silence": "db2 --for 2h --reason 'replacing a disk'",
     "ssh": "host1",

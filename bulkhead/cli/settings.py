@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from invoke.collection import Collection
 from invoke.context import Context
 
 from bulkhead.cli import project
+from bulkhead.cli.operations import SKIP
 from bulkhead.cli.selection import ONE, one
-from bulkhead.cli.session import session
-from bulkhead.terminal.tasks import operation
+from bulkhead.cli.session import connected, session
+from bulkhead.terminal.tasks import SEPARATOR, operation
+
+if TYPE_CHECKING:
+    from bulkhead.operations.commands.deploy.request import DeployRequest
+
+ROLLOUT = {
+    "bake": "Seconds to watch the change. Default: until there is a verdict.",
+    "skip": SKIP,
+    "app": ONE,
+}
+NO_RESTART = "Only edit the project, and contact no host."
 
 
 @operation(app=ONE)
@@ -17,6 +30,78 @@ def settings(_context: Context, json: bool = False, app: str | None = None) -> N
     from bulkhead.operations.commands.deploy.variables import show
 
     show(as_json=json, select=one(app))
+
+
+def _request(yes: bool, dry_run: bool, bake: str | None, skip: str | None) -> DeployRequest:
+    from bulkhead.operations.commands.deploy.request import DeployRequest
+
+    return DeployRequest(
+        "deploy", options={"bake": bake}, yes=yes, dry_run=dry_run, skip=skip, keeps_release=True
+    )
+
+
+@operation(assignments="The settings. A value is always plain text.", no_restart=NO_RESTART, **ROLLOUT)
+def set_values(
+    _context: Context,
+    assignments: str,
+    yes: bool = False,
+    dry_run: bool = False,
+    no_restart: bool = False,
+    bake: str | None = None,
+    skip: str | None = None,
+    app: str | None = None,
+) -> None:
+    """Change settings, and restart the live release with them.
+
+    Builds and migrates nothing. The project is edited once the hosts have the change.
+    """
+    from bulkhead.projects.variables import change
+
+    changes = change.assignments(assignments.split(SEPARATOR))
+    with connected(select=one(app)) as cluster:
+        change.operate(*cluster, changes, _request(yes, dry_run, bake, skip), restarts=not no_restart)
+
+
+@operation(names="The settings to remove.", no_restart=NO_RESTART, **ROLLOUT)
+def unset(
+    _context: Context,
+    names: str,
+    yes: bool = False,
+    dry_run: bool = False,
+    no_restart: bool = False,
+    bake: str | None = None,
+    skip: str | None = None,
+    app: str | None = None,
+) -> None:
+    """Remove settings, and restart the live release without them."""
+    from bulkhead.projects.variables import change
+
+    changes = change.removals(names.split(SEPARATOR))
+    with connected(select=one(app)) as cluster:
+        change.operate(*cluster, changes, _request(yes, dry_run, bake, skip), restarts=not no_restart)
+
+
+set_values.variadic = unset.variadic = True
+
+
+@operation(**ROLLOUT)
+def apply(
+    _context: Context,
+    yes: bool = False,
+    dry_run: bool = False,
+    bake: str | None = None,
+    skip: str | None = None,
+    app: str | None = None,
+) -> None:
+    """Give the live release the project's settings and secrets.
+
+    Builds and migrates nothing.
+    """
+    from bulkhead.operations.commands.deploy.run import operate
+
+    with connected(select=one(app)) as (inventory, connections):
+        connections.fail_fast = True
+        operate(inventory, connections, _request(yes, dry_run, bake, skip))
 
 
 @operation(
@@ -35,12 +120,12 @@ def _import(
     operate(file, yes=yes, dry_run=dry_run, select=one(app))
 
 
-@operation(name="A name of application.secrets, or site_password.", app=ONE)
-def set_secret(_context: Context, name: str, app: str | None = None) -> None:
+@operation(name="The variable, or site_password. A new one is added to application.secrets.", app=ONE)
+def set_secret(_context: Context, name: str, yes: bool = False, app: str | None = None) -> None:
     """Set one of the application's secrets, from a prompt or a pipe."""
     from bulkhead.projects.vault import set_secret as operate
 
-    operate(name, select=one(app))
+    operate(name, yes=yes, select=one(app))
 
 
 @operation()
@@ -72,7 +157,7 @@ def replace_ca(_context: Context, yes: bool = False, dry_run: bool = False) -> N
 secrets = Collection("secrets", edit, rekey, replace_ca, set=set_secret)
 secrets.add_task(project.secrets, "generate", default=True)  # `bulkhead secrets`
 
-variables = Collection("settings")
+variables = Collection("settings", unset, apply, set=set_values)
 variables.add_task(settings, "show", default=True)  # `bulkhead settings`
 _import._name = "import"  # a keyword of Python. The task finds its operand by this name
 variables.add_task(_import)

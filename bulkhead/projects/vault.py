@@ -1,4 +1,4 @@
-"""`bulkhead secrets.set` and `bulkhead secrets.edit`. They change the secrets file, and no host."""
+"""`bulkhead secrets.set` and `bulkhead secrets.edit`. They change the project, and no host."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-from bulkhead.config import inventory, site
-from bulkhead.config.description.derived_settings import PROVIDED
-from bulkhead.config.inventory import Select
+from bulkhead.config import inventory, places, site
+from bulkhead.config.description.derived_settings import FIXED, PROVIDED
+from bulkhead.config.inventory import Inventory, Select
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets import APPLICATION_SECRETS
 from bulkhead.config.secrets_file import SecretsFile
@@ -22,6 +22,8 @@ from bulkhead.config.sources.ansible_values import Verbatim, first_template
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.application.service_environment import fits
 from bulkhead.projects.files import secrets_path
+from bulkhead.projects.variables.edit import VARYING, described
+from bulkhead.projects.variables.plan import NAME
 from bulkhead.terminal import screen, streams
 
 
@@ -32,7 +34,7 @@ def opened() -> SecretsFile:
     return file
 
 
-def set_secret(name: str, *, select: Select | None = None) -> None:
+def set_secret(name: str, *, yes: bool = False, select: Select | None = None) -> None:
     name, equals, _ = name.partition("=")
     if equals:
         raise SettingsError(
@@ -40,12 +42,9 @@ def set_secret(name: str, *, select: Select | None = None) -> None:
             hint=f"Run: bulkhead secrets.set {name}",
         )
     own = inventory.load(select)
-    if name != site.LOGIN_VARIABLE and name not in (names := own.application.get("secrets") or ()):
-        raise SettingsError(
-            f"{name} is not in application.secrets ({listed(names)}).",
-            hint="Add it there first. For the cluster's own secrets, run: bulkhead secrets.edit",
-        )
     file = opened()
+    is_new = name != site.LOGIN_VARIABLE and name not in (own.application.get("secrets") or ())
+    description = _with_name(own, name, yes=yes) if is_new else None
     try:
         value = (
             getpass.getpass(f"{name}: ")
@@ -69,8 +68,38 @@ def set_secret(name: str, *, select: Select | None = None) -> None:
     if name == site.LOGIN_VARIABLE:
         change = {own.footprint.identifier(name): value}
     file.completed(file.values | change, vault=False).save()
-    command = "bulkhead converge" if name in {site.LOGIN_VARIABLE, *PROVIDED} else own.command_line("deploy")
+    if description:  # last: a value without its name does no harm
+        description[0].write_bytes(description[1].encode())
+    needs_converge = name in {site.LOGIN_VARIABLE, *PROVIDED}
+    command = "bulkhead converge" if needs_converge else own.command_line("settings.apply")
     print(streams.typed_again(f"Set {name} in {file.path}. To apply it, run: {command}"))
+
+
+def _with_name(own: Inventory, name: str, *, yes: bool) -> tuple[Path, str]:
+    """Asks whether to add the name. Returns the description's file, and its new text."""
+    unknown = f"{name} is not in application.secrets ({listed(own.application.get('secrets') or ())})."
+    if not NAME.fullmatch(name):
+        raise SettingsError(
+            unknown,
+            hint="A name is in capitals. For the cluster's own secrets, run: bulkhead secrets.edit",
+        )
+    if name in FIXED:
+        raise SettingsError(f"Bulkhead sets {name}, and it cannot be changed.", hint="Use another name.")
+    if name in (own.variables.get(VARYING[0]) or ()):
+        raise SettingsError(
+            f"{name} is a plain setting, in {VARYING[0]}.",
+            hint=f"Remove it first: {own.command_line('settings.unset', name, '--no-restart')}",
+        )
+    file, text = described(own, secrets=[name], supplied=True)
+    print(unknown)
+    if name in (own.application.get("environment") or ()):
+        print("As a secret, it is removed from application.environment.")
+    own_directory = places.project() / secrets_path()[0].parents[2]
+    others = [path.name for path in places.environments() if path.resolve() != own_directory.resolve()]
+    if others and not file.is_relative_to(own_directory):
+        print(f"The next deploy to {listed(others)} then needs a value too.")
+    screen.confirm(f"Add it to {file}?", yes=yes)
+    return file, text
 
 
 def edit() -> None:
@@ -97,4 +126,4 @@ def edit() -> None:
         print("Nothing was changed.")
         return
     replace(file, text=edited.text).save()
-    print(f"Saved {file.path}. A deploy applies application_secrets, and a converge applies all.")
+    print(f"Saved {file.path}. `settings.apply` applies application_secrets, and a converge applies all.")

@@ -21,6 +21,8 @@ from bulkhead.terminal.streams import outlive_readers
 P = ParamSpec("P")
 OPERAND = re.compile(r"[0-9a-f]{12}")  # id of a release
 
+SEPARATOR = "\0"  # between the operands of a variadic task; no argument can contain it
+
 YES = "Do not ask for confirmation."
 DRY_RUN = "Show the plan and change nothing."
 WITHOUT_LOCK = "Run without the environment's lock, giving a reason. Only while etcd is down."
@@ -32,6 +34,7 @@ class Task(fabric.tasks.Task):  # type: ignore[misc]  # Fabric has no types
 
     optional_operand = ""
     operand_anywhere = False  # also after options; `fab` then cannot run another task after this one
+    variadic = False  # its operand can be repeated. `fab` takes only one
     short_flags: Mapping[str, Sequence[str]] = MappingProxyType({"app": ()})  # instead of Invoke's choice
 
     def arg_opts(self, name: str, default: str, taken_names: set[str]) -> dict[str, Any]:

@@ -2,20 +2,36 @@
 
 from __future__ import annotations
 
+import json
+import math
 import os
+import re
 import textwrap
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 import yaml
 
 from bulkhead.config import places
+from bulkhead.config.secrets_file import SecretsFile
 from bulkhead.config.sources import inventory_files
+from bulkhead.config.sources.ansible_values import first_template
 from bulkhead.errors import SettingsError
 
 
 def defining(variable: str) -> Path | None:
+    return inventory_files.defining(_sources(), variable)
+
+
+def own_files() -> list[Path]:
+    return inventory_files.own_files(_sources())
+
+
+def _sources() -> list[Path]:
     names = os.environ.get("ANSIBLE_INVENTORY") or places.lab_environment()["ANSIBLE_INVENTORY"]
-    return inventory_files.defining((places.project() / name for name in names.split(",")), variable)
+    return [places.project() / name for name in names.split(",")]
 
 
 class YamlFile:
@@ -36,6 +52,76 @@ class YamlFile:
         """Replaces or adds the entry. `text` includes the key, or is empty to remove the entry."""
         start, end, column = self._find(path)
         self._lines[start:end] = textwrap.indent(text, " " * column).splitlines()
+
+    def put(self, name: str, value: str, *path: str) -> None:
+        """Sets a text in the mapping at `path`. A replaced value keeps its place and its comment."""
+        with self._expecting(path, {}) as mapping:
+            if name not in mapping:
+                self._open(path)
+                self.set(f"{_key(name)}: {_text(value)}", *path, name)
+            elif node := self._node(*path, name):
+                text, start = "\n".join(self._lines), node.start_mark.index
+                # The end mark of a block scalar is on the line after it.
+                end = start + len(text[start : node.end_mark.index].rstrip())
+                blank = " " if text[start - 1] == ":" else ""
+                self._lines = f"{text[:start]}{blank}{_text(value)}{text[end:]}".split("\n")
+            mapping[name] = value
+
+    def remove(self, name: str, *path: str) -> None:
+        """Removes a key from the mapping at `path`."""
+        with self._expecting(path, {}) as mapping:
+            del mapping[name]
+            self._open(path)
+            self.set("", *path, name)
+            if not mapping:
+                start = self._find(path)[0]
+                self._lines[start] = self._lines[start].replace(":", ": {}", 1)
+
+    def append(self, name: str, *path: str) -> None:
+        """Adds a name to the list at `path`."""
+        with self._expecting(path, []) as names:
+            names.append(name)
+            self._open(path)
+            entry = self.entry(*path)
+            item = re.search(r"^ *(?=- )", entry, re.MULTILINE)
+            self.set(f"{entry}{item[0] if item else '  '}- {_key(name)}", *path)
+
+    @contextmanager
+    def _expecting(self, path: tuple[str, ...], empty: Any) -> Iterator[Any]:
+        """Yields the data at `path`, for the block to change like the text. Verifies that both agree, because
+        an anchor can carry an edit to other places."""
+        try:
+            expected = parent = self._values()
+            for name in path[:-1]:
+                parent = parent[name]
+            parent[path[-1]] = (parent.get(path[-1]) or empty).copy()
+            yield parent[path[-1]]
+            is_exact = self._values() == expected
+        except yaml.YAMLError:
+            is_exact = False
+        if not is_exact:
+            raise SettingsError(
+                f"Cannot edit {'.'.join(path)} in {self._file}.",
+                hint="Write it without anchors and aliases, with one item on each line.",
+            )
+
+    def _values(self) -> dict[str, Any]:
+        yaml.compose(self.text)  # SecretsFile would blame a line of the file, which is still unchanged
+        return SecretsFile(self._file, self.text).values
+
+    def _node(self, *path: str) -> yaml.Node | None:
+        node: yaml.Node | None = yaml.compose("\n".join(self._lines))
+        for name in path:
+            node = next((value for key, value in node.value if key.value == name), None) if node else None
+        return node
+
+    def _open(self, path: tuple[str, ...]) -> None:
+        """Creates the entry, or rewrites one in brackets or braces with one item on each line."""
+        node = self._node(*path)
+        if node is None:
+            self.set(f"{path[-1]}:", *path)
+        elif getattr(node, "flow_style", False):
+            self.set(_as_block(self.entry(*path)), *path)
 
     @property
     def text(self) -> str:
@@ -66,3 +152,35 @@ class YamlFile:
     def _is_outside(line: str, column: int) -> bool:
         """Whether it is blank, or a comment on what follows."""
         return not line.strip() or line[: column + 1].lstrip().startswith("#")
+
+
+def _key(name: str) -> str:
+    """YAML would read a name such as NO or NULL as another type."""
+    return name if yaml.safe_load(name) == name else json.dumps(name)
+
+
+def _text(value: str) -> str:
+    """The value on one line, such that neither YAML nor Ansible interprets it."""
+    quoted: str = yaml.safe_dump(value, default_style='"', allow_unicode=True, width=math.inf).strip()
+    return f"!unsafe {quoted}" if first_template(value) or value.startswith("#jinja2:") else quoted
+
+
+def _as_block(entry: str) -> str:
+    """Comments stay behind the key or item that they follow."""
+    ((key, node),) = yaml.compose(entry).value
+    lines, position = [f"{key.value}:"], key.end_mark.index
+
+    def add_comments(text: str) -> None:
+        for comment in re.finditer("#.*", text):
+            is_inline = "\n" not in text[: comment.start()]
+            lines[-1] += f"  {comment[0]}" if is_inline else f"\n  {comment[0]}"
+
+    add_comments(entry[node.end_mark.index :])
+    for item in node.value:
+        first, last = item if isinstance(item, tuple) else (item, item)
+        add_comments(entry[position : first.start_mark.index])
+        position = last.end_mark.index
+        text = entry[first.start_mark.index : position].replace("\n", "\n    ")
+        lines.append(f"  {text}" if isinstance(item, tuple) else f"  - {text}")
+    add_comments(entry[position : node.end_mark.index])
+    return "".join(f"{line}\n" for line in lines)

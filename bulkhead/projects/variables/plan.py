@@ -12,6 +12,7 @@ from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.errors import SettingsError
 from bulkhead.node.application.service_environment import fits
 
+NAME = re.compile(r"[A-Z_][A-Z0-9_]{0,127}")
 _SERVICE_URL = re.compile(
     r"(?i)(postgres(ql)?|postgis|pgsql|psql|mysql2?|sqlite|rediss?|valkeys?|(py)?amqps?)(\+\w+)?://"
 )
@@ -65,7 +66,7 @@ def _with_own_key(variables: Mapping[str, str], secrets: Collection[str]) -> dic
 
 
 def _reason(name: str, value: str, decided: Collection[str]) -> str:
-    if not re.fullmatch(r"[A-Z_][A-Z0-9_]{0,127}", name):
+    if not NAME.fullmatch(name):
         return "names must be in capitals, digits and underscores"
     if _SERVICE_URL.match(value) or _SERVICE_PART.fullmatch(name):
         return "they point to the old database, broker or cache"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import sys
 import textwrap
 from collections.abc import Iterator, Mapping
@@ -10,17 +9,13 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
-import yaml
-
-from bulkhead.config import applications, inventory
+from bulkhead.config import inventory
 from bulkhead.config.inventory import Select
-from bulkhead.config.places import project
 from bulkhead.config.secrets import APPLICATION_SECRETS
 from bulkhead.config.sources.ansible_values import Verbatim, first_template
 from bulkhead.errors import SettingsError
 from bulkhead.projects import vault
-from bulkhead.projects.applications.yaml_file import YamlFile, defining
-from bulkhead.projects.variables import read
+from bulkhead.projects.variables import edit, read
 from bulkhead.projects.variables.plan import Plan, decide
 from bulkhead.terminal import screen, streams
 
@@ -32,15 +27,7 @@ def operate(source: str | None, *, yes: bool, dry_run: bool, select: Select | No
     variables = read.variables(_content(source), source or "The input")
     own, secrets = inventory.load(select), vault.opened()
     plan = decide(variables, own.application, own.variables.get("application_environment") or ())
-    path = (
-        ("application",)
-        if own.footprint.is_first
-        else (applications.VARIABLE, own.application_name, "application")
-    )
-    file = defining(path[0])
-    if file is None or not file.resolve().is_relative_to(project().resolve()):
-        raise SettingsError("This project describes no application.", hint="Run: bulkhead app.inspect PATH")
-    description = _described(YamlFile(file), path, plan, own.application)
+    file, description = edit.described(own, secrets=plan.secrets, plain=plan.plain)
     parent = own.footprint.identifier(APPLICATION_SECRETS)
     present = secrets.values.get(parent) or {}
     values = {name: Verbatim(text) if first_template(text) else text for name, text in plan.secrets.items()}
@@ -72,46 +59,6 @@ def _content(source: str | None) -> bytes:
     if len(content) > _MAX_BYTES:
         raise SettingsError("The input has more than 10 MB.", hint="Pass a .env file.")
     return content
-
-
-def _described(file: YamlFile, path: tuple[str, ...], plan: Plan, application: Mapping[str, Any]) -> str:
-    """The description with the plain values, and the names of the secrets."""
-    if names := [name for name in plan.secrets if name not in (application.get("secrets") or ())]:
-        entry = _as_block(file.entry(*path, "secrets") or "secrets:\n")
-        items = [line for line in entry.splitlines() if line.lstrip().startswith("- ")]
-        indent = items[0].partition("-")[0] if items else "  "
-        file.set(entry + "".join(f"{indent}- {_quoted(name)}\n" for name in names), *path, "secrets")
-    placeholders = [name for name in plan.secrets if name in (application.get("environment") or ())]
-    if plan.plain or placeholders:
-        file.set(_as_block(file.entry(*path, "environment") or "environment:\n"), *path, "environment")
-        for name, value in plan.plain.items():
-            file.set(f"{_quoted(name)}: {json.dumps(value)}", *path, "environment", name)
-        for name in placeholders:
-            file.set("", *path, "environment", name)
-        if yaml.safe_load(file.entry(*path, "environment").replace("!unsafe", "")) == {"environment": None}:
-            file.set("", *path, "environment")
-    return file.text
-
-
-def _quoted(name: str) -> str:
-    """YAML would read a name such as NO or NULL as another type."""
-    return name if yaml.safe_load(name) == name else json.dumps(name)
-
-
-def _as_block(entry: str) -> str:
-    """An entry in brackets or braces, with one item on each line."""
-    root = yaml.compose(entry)
-    assert root is not None
-    ((key, node),) = root.value
-    if not getattr(node, "flow_style", False):
-        return entry
-
-    def text(first: yaml.Node, last: yaml.Node) -> str:
-        return entry[first.start_mark.index : last.end_mark.index]
-
-    items = [text(*item) if isinstance(item, tuple) else f"- {text(item, item)}" for item in node.value]
-    comment = entry[node.end_mark.index :].rstrip()
-    return f"{key.value}:{comment}\n" + "".join(f"  {item}\n" for item in items)
 
 
 def _summary(plan: Plan, own: inventory.Inventory, present: Mapping[str, Any], file: Path) -> Iterator[str]:
