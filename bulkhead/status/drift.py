@@ -31,7 +31,7 @@ def drift(judge: Judge) -> None:
     elif (hosts := [name for name in settings if settings[name]]) and not operations.open_rollout(judge):
         names = listed(sorted({setting for name in hosts for setting in settings[name]}))
         message = f"changed settings have not reached {listed(hosts)}: {names}"
-        judge.report(Code.settings_pending, hosts, message, judge.command_line("deploy"))
+        judge.report(Code.settings_pending, hosts, message, judge.command_line("settings.apply"))
 
 
 def _changed_settings(host: Host, applied: Mapping[str, str]) -> list[str]:

@@ -1,3 +1,5 @@
+import os
+
 from django.conf import settings
 from django.contrib.auth.decorators import login_required
 from django.core.cache import cache
@@ -10,6 +12,7 @@ from entries import tasks
 from entries.models import Photo, Row
 
 EDITION = int((settings.BASE_DIR / "edition").read_text())
+BANNER = os.environ.get("BANNER")
 PhotoForm = modelform_factory(Photo, fields=["image"])
 
 
@@ -27,6 +30,10 @@ def add_photo(request):
     if form.is_valid():
         return redirect(form.save().image.url)
     return render(request, "entries/form.html", {"form": form})
+
+
+def banner(_request):
+    return JsonResponse({"banner": BANNER})
 
 
 def rows(_request):

@@ -8,6 +8,7 @@ urlpatterns = [
     path("", views.index),
     path("accounts/login/", LoginView.as_view()),
     path("admin/", admin.site.urls),
+    path("banner", views.banner),
     path("photos", views.add_photo),
     path("rows", views.rows),
     path("rows/<int:number>", views.insert),
