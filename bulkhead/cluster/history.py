@@ -23,7 +23,6 @@ from bulkhead.terminal import screen
 SHOWN = 20
 
 Entry = Mapping[str, Any]
-Mark = tuple[str, str]  # a drained server and its pool
 
 CLOSED = ("done", "RolledBackError")
 SERVED = ("done", "PartialError")  # the release is on every host that could take it
@@ -90,7 +89,7 @@ def _reason(entries: Sequence[Entry], ended: Entry) -> str:
     """The first line of the error, without headings that end with a colon. If only some hosts were rolled
     back, also their names."""
     lines = [line.strip(" .") for line in str(ended.get("said", "")).splitlines() if not line.endswith(":")]
-    rolled_back = [str(entry["host"]) for entry in entries if entry["event"] == "rolled back"]
+    rolled_back = [host for entry in entries if entry["event"] == "rolled back" for host in _hosts(entry)]
     if rolled_back and ended["result"] != "RolledBackError":
         return "; ".join([*lines[:1], f"rolled back: {listed(rolled_back)}"])
     return "".join(lines[:1])
@@ -110,9 +109,13 @@ ENDS = {
 }
 
 
+def _hosts(entry: Entry) -> list[str]:
+    return list(entry.get("hosts") or ([entry["host"]] if entry.get("host") else []))
+
+
 def about(entry: Entry) -> str:
     """The release and hosts of an entry."""
-    hosts = entry.get("hosts") or ([entry["host"]] if entry.get("host") else [])
+    hosts = _hosts(entry)
     shown = ", ".join(hosts[:3]) + (f" and {len(hosts) - 3} more" if len(hosts) > 3 else "")
     return " ".join(part for part in (str(entry.get("release") or ""), shown) if part)
 
@@ -166,7 +169,6 @@ class Left:
     at: str
     before: Mapping[str, str | None]
     options: Mapping[str, Any]
-    made: frozenset[Mark]  # servers that it drained and did not put back
     open: bool  # it did not finish
     served: bool  # its release is on every host that could take it
     migrated: bool
@@ -207,7 +209,6 @@ def left_by(operations: Sequence[Sequence[Entry]]) -> Left | None:
         at=str(first["at"]),
         before=dict(first.get("before", {})),
         options=dict(first.get("options", {})),
-        made=_left_drained(entries, operations[index + 1 :]),
         open=is_open,
         served=last.get("result") in SERVED,
         migrated=any(entry["event"] == "migrated" for entry in entries) or bool(first.get("migrated")),
@@ -217,25 +218,6 @@ def left_by(operations: Sequence[Sequence[Entry]]) -> Left | None:
         again=again(entries),
         finished=any(entry["event"] == "finished" for entry in entries) or bool(first.get("finished")),
     )
-
-
-def _left_drained(entries: Sequence[Entry], later: Sequence[Sequence[Entry]]) -> frozenset[Mark]:
-    """The servers that a rollout drained and did not put back. The ledger has each drain before it happens. A
-    later `bulkhead drain` or `bulkhead undrain` takes over the server."""
-    drained = {(str(host), str(pool)) for host, pool in entries[0].get("marked", ())}
-    for entry in entries:
-        if entry["event"] == "draining":
-            drained |= _marks(entry)
-        elif entry["event"] in ("back", "rolled back") or (entry["event"] == "failed" and entry["serves"]):
-            drained = {mark for mark in drained if mark[0] != entry["host"]}
-    for later_entries in later:
-        if later_entries[0]["operation"] in ("drain", "undrain"):
-            drained -= {mark for entry in later_entries for mark in _marks(entry)}
-    return frozenset(drained)
-
-
-def _marks(entry: Entry) -> set[Mark]:
-    return {(str(entry.get("host")), str(pool)) for pool in entry.get("pools", ())}
 
 
 def read(store: Store) -> list[Operation]:

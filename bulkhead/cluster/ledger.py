@@ -34,9 +34,9 @@ PREFIX = f"{etcd.PREFIX}ledger/"
 KEPT = 200  # operations, in etcd
 END_SECONDS = 20
 RETRY_SECONDS = 1.0
-# Recorded before the action itself, so that the next operation can tell whose drain it is, and which data a
-# restore has replaced.
-AHEAD = ("draining", "stopping", "cloning", "returning")
+# Recorded before the action itself, so that the next operation can tell whose drain it is, which release may
+# run, and which data a restore has replaced.
+AHEAD = ("draining", "starting", "stopping", "cloning", "returning")
 
 
 def who() -> str:

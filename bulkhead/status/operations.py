@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from bulkhead.cluster import history
-from bulkhead.config.problem import listed
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Operations
 from bulkhead.status.judge import Judge
@@ -53,20 +52,17 @@ def known(judge: Judge) -> Operations | None:
 
 
 def open_rollout(judge: Judge) -> history.Left | None:
-    """A running or interrupted deploy or rollback: it explains drained hosts and different releases."""
+    """A running or interrupted deploy or rollback: it explains different releases."""
     ledger = known(judge)
     left = ledger.left if ledger else None
     return left if ledger and left and left.open and (left.waits or ledger.in_rollout) else None
 
 
 def _report_rollout(judge: Judge, left: history.Left) -> None:
-    drained = sorted({server for server, _pool in left.made})
-    suffix = f"; {listed(drained)} may still be drained" if drained else ""
     judge.report(
         Code.deploy_interrupted,
         left.release,
-        f"the {left.operation} of {left.release} by {left.by} ({_minute(left.at)}) stopped at {left.steps}"
-        f"{suffix}",
+        f"the {left.operation} of {left.release} by {left.by} ({_minute(left.at)}) stopped at {left.steps}",
         left.again,
     )
 

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from bulkhead.cluster import haproxy
 from bulkhead.config.problem import listed
-from bulkhead.status import operations
 from bulkhead.status.codes import Code
 from bulkhead.status.judge import Judge
 
@@ -92,15 +91,12 @@ def _label(pools: list[Pool]) -> str:
 
 
 def _check_servers(judge: Judge, pools: list[Pool]) -> None:
-    """Adds one finding for a server in the same state in several pools. Servers that a deploy drained belong
-    to the finding of that deploy."""
-    rollout = operations.open_rollout(judge)
-    drained = rollout.made if rollout else frozenset()
+    """Adds one finding for a server in the same state in several pools."""
     groups: dict[tuple[str, str], list[tuple[Pool, Server]]] = {}
     for pool in pools:
         for server in pool.servers:
             unreachable = judge.facts.nodes[server.name].unreachable is not None
-            if not (server.is_healthy or unreachable or (server.name, pool.name) in drained):
+            if not (server.is_healthy or unreachable):
                 groups.setdefault((server.name, states_of(server)), []).append((pool, server))
     for (name, states_by_balancer), affected in groups.items():
         where = _label([pool for pool, _ in affected])
@@ -118,12 +114,9 @@ def _check_servers(judge: Judge, pools: list[Pool]) -> None:
 
 def _recovery_hint(judge: Judge, pool: Pool, lb: str) -> str:
     """The command that restores the first server that this load balancer does not use."""
-    rollout = operations.open_rollout(judge)
     server = next((candidate for candidate in pool.servers if candidate.states[lb] not in IN_SERVICE), None)
     if server is None:
         return judge.journal(lb, "haproxy")
-    if rollout is not None and (server.name, pool.name) in rollout.made:
-        return rollout.again
     node = judge.facts.nodes[server.name]
     if judge.busy(node):
         return judge.on(server.name, "uptime")

@@ -25,6 +25,7 @@ WAITING = "waits"
 LABELS = {"back": "ready", WAITING: "waiting"}
 COLOURS = {
     "drained": "yellow",
+    "starting": "yellow",
     "switching": "cyan",
     "switched": "cyan",
     "back": "green",

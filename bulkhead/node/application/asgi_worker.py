@@ -25,7 +25,7 @@ from gunicorn.asgi.websocket import WebSocketDisconnected
 from gunicorn.workers.gasgi import ASGIWorker
 
 from bulkhead.node.application import error_log, task_signals
-from bulkhead.node.application.release_gate import divide, is_current, report_accepting, require_hooks, retire
+from bulkhead.node.application.release_gate import Gate, divide, require_hooks, retire
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -50,7 +50,7 @@ CANCEL_SECONDS = 5.0  # for the application's cleanup
 LIFESPAN_SECONDS = 3.0  # of the drain deadline, for the application's shutdown
 POLL_SECONDS = 0.1
 
-require_hooks(ASGIWorker, "notify", "_shutdown", "handle_usr1_signal")
+require_hooks(ASGIWorker, "notify", "_shutdown")
 require_hooks(ASGIProtocol, "connection_lost")
 
 
@@ -195,8 +195,10 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
     alive: bool
 
     def run(self) -> None:
-        self.sockets, self.waiting = divide(self.sockets)
-        self.shared: list[Any] = []
+        self.sockets, self.shared = divide(self.sockets)
+        for listener in self.shared:
+            listener.setblocking(False)
+        self.gate = Gate(self.log)
         self.accepting = False
         self.connections: set[Connection] = set()
         self.requests: set[Connection] = set()  # new connections, and requests from the queue
@@ -210,17 +212,17 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
     def notify(self) -> None:
         """Called once a second, also while the worker is draining."""
         super().notify()
-        if self.waiting and self.alive and is_current():
-            self.shared, self.waiting = self.waiting, []
-            for listener in self.shared:
-                listener.setblocking(False)
-            self.listen()
-            report_accepting(self.log)
+        self.follow_gate()
         self.end_hung_requests()
 
+    def follow_gate(self) -> None:
+        if self.alive:
+            self.gate.update()
+            self.listen()
+
     def listen(self) -> None:
-        """Accepts connections while a request slot is free."""
-        should_accept = self.alive and len(self.requests) < self.worker_connections
+        """Accepts connections while the gate is open and a request slot is free."""
+        should_accept = self.alive and self.gate.is_open and len(self.requests) < self.worker_connections
         if should_accept == self.accepting:
             return
         self.accepting = should_accept
@@ -231,6 +233,9 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
                 self.loop.remove_reader(listener.fileno())
 
     def accept(self, listener: Any) -> None:
+        self.follow_gate()  # it may have closed while this process waited
+        if not self.gate.is_open:
+            return
         try:
             client_socket, _ = listener.accept()
         except (BlockingIOError, ConnectionAbortedError):
@@ -277,11 +282,6 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         ]
 
     # --- shutdown ---
-
-    def handle_usr1_signal(self) -> None:
-        """`release start` sends this on a drained server, whose websockets would last until the deadline."""
-        super().handle_usr1_signal()
-        self.restarting = self.loop.create_task(self.restart_websockets())
 
     async def restart_websockets(self) -> None:
         websockets = [connection for connection in self.connections if connection.websocket is not None]

@@ -8,7 +8,6 @@ exits when its other requests have finished.
 from __future__ import annotations
 
 import os
-import selectors
 import time
 from dataclasses import dataclass
 from select import POLLHUP, poll
@@ -17,13 +16,7 @@ from typing import Any
 from gunicorn.workers.gthread import ThreadWorker
 
 from bulkhead.node.application import error_log, task_signals
-from bulkhead.node.application.release_gate import (
-    divide,
-    is_current,
-    report_accepting,
-    require_hooks,
-    retire,
-)
+from bulkhead.node.application.release_gate import Gate, divide, require_hooks, retire
 
 CONNECTION_HEADER = "X-BULKHEAD-CONNECTION"
 PROBE_VARIABLE = "HTTP_X_BULKHEAD_PROBE"  # from a deploy (probes/pinned.py)
@@ -68,7 +61,8 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
     def run(self) -> None:
         self.requests: dict[Any, Request] = {}  # by socket
         self.application, self.wsgi = self.wsgi, self.call
-        self.sockets, self.waiting = divide(self.sockets)
+        self.private, self.shared = divide(self.sockets)
+        self.sockets, self.gate = self.private, Gate(self.log)
         error_log.install()
         task_signals.label_messages()
         super().run()
@@ -88,17 +82,22 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
     def notify(self) -> None:
         """Called at least once a second by the worker's loop, also while it is draining."""
         super().notify()
-        if self.waiting and self.alive and self._accepting and is_current():
-            self.open_gate()
+        if self.alive:
+            self.follow_gate()
         self.end_hung_requests()
 
-    def open_gate(self) -> None:
-        opened, self.waiting = self.waiting, []
-        for listener in opened:
-            listener.setblocking(False)
-            self.poller.register(listener, selectors.EVENT_READ, self.accept)
-        self.sockets = self.sockets + opened
-        report_accepting(self.log)
+    def follow_gate(self) -> None:
+        sockets = self.private + self.shared if self.gate.update() else self.private
+        if sockets != self.sockets:
+            was_accepting = self._accepting
+            self.set_accept_enabled(False)
+            self.sockets = sockets
+            self.set_accept_enabled(was_accepting)
+
+    def accept(self, listener: Any) -> None:
+        self.follow_gate()  # it may have closed while this process waited
+        if listener in self.sockets:
+            super().accept(listener)
 
     def handle(self, conn: Any) -> Any:
         try:

@@ -1,7 +1,7 @@
 """A Celery worker for one queue, run by the release's own Python.
 
-It reports readiness to systemd once a broker has registered it as a consumer, not when the process starts.
-From then on, `systemctl status` shows whether it is still consuming.
+It reports readiness to systemd once it is connected, and consumes unless it is another release's turn. From
+then on, `systemctl status` shows whether it is consuming.
 """
 
 from __future__ import annotations
@@ -14,14 +14,25 @@ import socket
 import sys
 import threading
 import uuid
+from pathlib import Path
 from typing import Any
 
 from bulkhead.node.application import error_log, task_signals
 from bulkhead.node.application.countdown import delay_in_broker
+from bulkhead.node.application.gates import CONSUMER, CONSUMES
 from bulkhead.node.application.prefetch import count_by_consumer
 from bulkhead.node.notify import notify
 
 CHECK_SECONDS = 2
+GATE_SECONDS = 0.25
+
+
+def is_gate_open() -> bool:
+    try:
+        release = Path(os.environ["RUNTIME_DIRECTORY"]).with_name(CONSUMER).read_text()
+    except FileNotFoundError:
+        return True
+    return release == os.environ["RELEASE_ID"]
 
 
 class Watch:
@@ -33,10 +44,9 @@ class Watch:
         self.status = ""
 
     def start(self, sender: Any, **_: Any) -> None:
-        """Celery is about to consume. The broker has given its consumer a tag (basic.consume-ok), and counts
-        it among the queue's consumers."""
+        """Celery has subscribed, unless the gate is closed. The declaration fails without the queue."""
         count = sender.connection.default_channel.queue_declare(self.queue, passive=True).consumer_count
-        if not self.tags(sender) or not count:
+        if self.tags(sender) and not count:
             raise SystemExit(f"the broker has not registered this worker as a consumer of {self.queue}")
         self.consumer = sender
         self.report()
@@ -49,8 +59,11 @@ class Watch:
 
     def report(self) -> None:
         connection = self.consumer.connection
-        if connection is not None and connection.connected and self.tags(self.consumer):
-            status = f"consumes {self.queue} from {connection.hostname}"
+        is_connected = connection is not None and connection.connected
+        if is_connected and self.tags(self.consumer):
+            status = f"{CONSUMES} {self.queue} from {connection.hostname}"
+        elif is_connected and not is_gate_open():
+            status = f"standby: another release consumes {self.queue}"
         else:
             status = f"no broker: does not consume {self.queue}"
         if status != self.status:
@@ -61,6 +74,32 @@ class Watch:
         pause = threading.Event()
         while not pause.wait(CHECK_SECONDS):
             self.report()
+
+
+def follow_gate(app: Any, watch: Watch) -> None:
+    """Subscribes only while the gate is open. Tasks that the worker has already received still run."""
+    from celery import bootsteps
+
+    class FollowGate(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is installed only in releases
+        requires = ("celery.worker.consumer.tasks:Tasks",)
+        is_open = False
+
+        def start(self, worker: Any) -> None:
+            self.is_open, subscribe = is_gate_open(), worker.task_consumer.consume
+            worker.task_consumer.consume = lambda: self.is_open and subscribe()
+
+        def register_with_event_loop(self, worker: Any, hub: Any) -> None:
+            hub.call_repeatedly(GATE_SECONDS, self.follow, worker, worker.task_consumer)
+
+        def follow(self, worker: Any, tasks: Any) -> None:
+            # Timers can outlive their connection, and also run while the worker shuts down.
+            is_running = tasks is worker.task_consumer and worker.blueprint.state == bootsteps.RUN
+            if is_running and self.is_open != is_gate_open():
+                self.is_open = not self.is_open
+                (tasks.consume if self.is_open else tasks.cancel)()
+                watch.report()
+
+    app.steps["consumer"].add(FollowGate)
 
 
 def heed_signals(app: Any) -> None:
@@ -130,6 +169,7 @@ def main(arguments: list[str]) -> None:
     app = getattr(importlib.import_module(module), name)
     watch = Watch(options.queue)
     signals.worker_ready.connect(watch.start, weak=False)
+    follow_gate(app, watch)
     heed_signals(app)
     own_control_queue(app)
     count_by_consumer(app)

@@ -2,7 +2,7 @@
 
 A new release starts beside the old one on the same listening socket. A plain worker would serve real requests
 immediately, ready or not. These workers listen only on their private readiness socket until the `current`
-link points to their release. `release switch` moves that link once the readiness check passes.
+link points to their release. They stop listening when another release has taken over, and can start again.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from gunicorn import __version__
+
+from bulkhead.node.application.gates import ACCEPTING, NEXT, USE_NEXT
 
 FIRST_VERSION = 27
 PRIVATE_SOCKET = ".ready.sock"
@@ -47,17 +49,36 @@ def divide(listeners: Iterable[Any]) -> tuple[list[Any], list[Any]]:
     return private, shared
 
 
-def is_current() -> bool:
+class Gate:
+    """Whether this process may accept connections on the shared socket."""
+
+    def __init__(self, log: Any) -> None:
+        self.is_open = False
+        self._log = log
+
+    def update(self) -> bool:
+        serving, mark = _serving(), RUNTIME / ACCEPTING
+        # It closes only once its successor accepts, so that no request waits.
+        is_open = serving == RUNTIME or (self.is_open and not (serving / ACCEPTING).exists())
+        if serving == RUNTIME and not mark.exists():
+            mark.touch()
+        elif not is_open:
+            mark.unlink(missing_ok=True)
+        if is_open != self.is_open:
+            state = "takes requests" if is_open else "stands by"
+            self._log.info("Release %s %s", os.environ["RELEASE_ID"], state)
+        self.is_open = is_open
+        return is_open
+
+
+def _serving() -> Path:
+    """The runtime directory of the instance that is to get this pool's requests."""
     try:
-        return os.path.basename(os.readlink(os.environ["RELEASE_CURRENT"])) == os.environ["RELEASE_ID"]
+        release = os.path.basename(os.readlink(os.environ["RELEASE_CURRENT"]))
     except FileNotFoundError:
-        return False
-
-
-def report_accepting(log: Any) -> None:
-    """`release switch` waits for this."""
-    (RUNTIME / "accepting").write_text(f"{os.getpid()}\n")
-    log.info("Release %s is current: accepting requests", os.environ["RELEASE_ID"])
+        release = ""
+    suffix = NEXT if (RUNTIME.parent / USE_NEXT).exists() else ""
+    return RUNTIME.with_name(f"{RUNTIME.name.partition('@')[0]}@{release}{suffix}")
 
 
 def retired_mark(pid: int) -> Path:

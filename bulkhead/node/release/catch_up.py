@@ -18,10 +18,10 @@ from bulkhead.node.errors import Busy, Refusal
 from bulkhead.node.instance import SUFFIX
 from bulkhead.node.notify import notify
 from bulkhead.node.peers import PeerGroup, write_json
-from bulkhead.node.release import host, marks, settings, systemd, transfer
+from bulkhead.node.release import host, marks, rollout, settings, transfer
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.marks import APPLIED, PENDING, DeployMark
-from bulkhead.node.release.switch import switch
+from bulkhead.node.release.switch import settle, switch
 
 PEERS_FILE = Path(f"/etc/bulkhead/release-peers{SUFFIX}.json")
 POLL_SECONDS = 2
@@ -56,6 +56,7 @@ def accept(node: ApplicationHost, name: str, mark: DeployMark) -> None:
             marks.save(node, APPLIED, mark)
     elif (
         not marks.load(node, PENDING)
+        and not rollout.load(node)
         and {node.current} | {instance for _, instance in host.enabled(node)} == {release}
         and not changed_settings(node, settings.of_release(node, release), expected)
     ):
@@ -65,16 +66,7 @@ def accept(node: ApplicationHost, name: str, mark: DeployMark) -> None:
         try:
             marks.save(node, PENDING, mark | {"changed": [], "error": ""})
         finally:  # also if the disk is full
-            leave_service(node)
-
-
-def leave_service(node: ApplicationHost) -> None:
-    try:
-        for release in {instance for _, instance in host.enabled(node)} | set(filter(None, [node.current])):
-            (node.releases / release / marks.STALE).touch()
-    finally:
-        if units := [service.unit(release) for service, release in host.running(node)]:
-            systemd.systemctl("stop", "--no-block", *units)
+            marks.leave_service(node)
 
 
 def catch_up(node: ApplicationHost, group: PeerGroup, *, is_converged: bool = False) -> None:
@@ -85,6 +77,7 @@ def catch_up(node: ApplicationHost, group: PeerGroup, *, is_converged: bool = Fa
     if not (mark := marks.load(node, PENDING)):
         return
     release = mark["release"]
+    settle(node)
     if is_converged:
         mark["missed"][group.host] = marks.fingerprint(node, settings.last_applied(node))
     try:
@@ -101,9 +94,9 @@ def catch_up(node: ApplicationHost, group: PeerGroup, *, is_converged: bool = Fa
             return
         settings.stage(node, release, staged, discards_others=False)
         settings.install(node)
-        switch(node, release, None)
+        switch(node, release)
     except (OSError, Refusal) as error:
-        leave_service(node)
+        marks.leave_service(node)
         marks.save(node, PENDING, mark | {"error": str(error).partition("\n")[0]})
         raise
 
@@ -136,7 +129,7 @@ def check_at_start(node: ApplicationHost, group: PeerGroup) -> None:
     with host.locked(host.CATCH_UP):
         accept(node, group.host, mark)
         if marks.load(node, PENDING):
-            leave_service(node)  # in case of a crash during a catch-up
+            marks.leave_service(node)  # in case of a crash during a catch-up
 
 
 def main(_arguments: list[str]) -> NoReturn:
@@ -149,7 +142,7 @@ def main(_arguments: list[str]) -> NoReturn:
     while True:
         mark, node = poll(group, POLLED_PEERS), host.load()
         pending = marks.load(node, PENDING)
-        is_due = pending and not pending["changed"] and time.monotonic() > retry_at
+        is_due = pending and not pending["changed"] and time.monotonic() > retry_at and not rollout.load(node)
         if is_due or mark.get("serial", 0) > marks.newest(node)["serial"]:
             try:
                 with host.locked(host.CATCH_UP):

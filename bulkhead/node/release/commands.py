@@ -1,7 +1,7 @@
 """Releases on this host: receive an archive, switch the services to it, keep it running, remove old ones.
 
-Every step can be repeated: if this program was interrupted, run it again with the same arguments, and it
-continues. It never stops the serving instance before another has taken over.
+If this program was interrupted, run it again with the same arguments, and it continues. It never
+stops the serving instance before another has taken over.
 
 Services are the pools of an application server and the program behind its sshd, and the background work
 of a worker host: queues, scheduler and long-running commands. Each has one systemd instance for each release
@@ -12,10 +12,13 @@ that runs. Background work can be drained: then no boot, converge or deploy star
     release check ID MODULE:APPLICATION [< REQUEST]           list the problems of ID's Django settings
     release migrate ID                                        run the application's migrations once
     release after ID COMMAND                                  run a post-deploy command
-    release start ID                                          start ID beside the serving release
     release switch ID                                         let ID take over in every service
-    release switch ID --later beat singles                    leave these kinds until the next switch
-    release switch ID --revert                                revert the last change of ID's settings
+    release start ID [--only PART] [--fallback ID]            its first step: start ID behind closed gates
+    release flip ID [--only PART]                             give ID the tasks, or the requests
+    release stop-old ID [--only PART]                         stop the old release early
+    release finish ID --keep N                                stop it, make the switch final, and prune
+    release revert [ID] [--only pools]                        or return to the release before
+    release lease renew|end                                   without renewals, a switch is undone
     release mark < MARK                                       record the hosts that have missed a deploy
     release settings                                          write each release's environment files
     release ensure                                            run the current release, now and at boot
@@ -41,10 +44,10 @@ import sys
 from typing import Any
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release import host, marks, settings
+from bulkhead.node.release import host, marks, rollout, settings
 from bulkhead.node.release.application import after, check, migrate, run
 from bulkhead.node.release.listing import listing
-from bulkhead.node.release.services import KINDS
+from bulkhead.node.release.services import KINDS, PARTS
 
 RELEASE_ID = re.compile(r"[0-9a-f]{12}")
 
@@ -100,16 +103,7 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     action = actions.add_parser("after")
     action.add_argument("id", type=release_id)
     action.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
-    action = actions.add_parser("start")
-    action.add_argument("id", type=release_id)
-    action = actions.add_parser("switch")
-    action.add_argument("id", type=release_id)
-    action.add_argument("--sha256", help="refuse unless the release came from this archive")
-    action.add_argument(
-        "--later", nargs="+", choices=KINDS, default=[], help="kinds that stay on their release for now"
-    )
-    action.add_argument("--revert", action="store_true", help="revert the last change of its settings")
-    action.add_argument("--drained", action="store_true", help=argparse.SUPPRESS)  # of callers before 0.2
+    _add_steps(actions)
     actions.add_parser("mark")
     actions.add_parser("ensure")
     actions.add_parser("verify")
@@ -126,14 +120,34 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     action = actions.add_parser("run")
     action.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
     action = actions.add_parser("prune")
-    action.add_argument("--keep", type=int, required=True)
-    action.add_argument(
-        "--spare", nargs="+", type=release_id, default=[], help="releases that other hosts may roll back to"
-    )
+    _add_pruning(action)
     action = actions.add_parser("retire")
     action.add_argument("pools", nargs="*", metavar="POOL", help="a pool to keep")
     action.add_argument("--dry-run", action="store_true", help="only list the pools to remove")
     return parser.parse_args(arguments)
+
+
+def _add_steps(actions: Any) -> None:
+    steps = {name: actions.add_parser(name) for name in ("switch", "start", "flip", "stop-old", "finish")}
+    for step in steps.values():
+        step.add_argument("id", type=release_id)
+    steps["revert"] = actions.add_parser("revert")
+    steps["revert"].add_argument("id", type=release_id, nargs="?")
+    for name in ("switch", "start"):
+        steps[name].add_argument("--sha256", help="refuse unless the release came from this archive")
+    for name in ("start", "flip", "stop-old", "revert"):
+        steps[name].add_argument("--only", nargs="+", choices=PARTS, default=PARTS)
+    steps["start"].add_argument("--fallback", type=release_id, help="the release to return to")
+    _add_pruning(steps["finish"])
+    actions.add_parser("lease").add_argument("change", choices=("renew", "end"))
+    actions.add_parser("expire")
+
+
+def _add_pruning(action: argparse.ArgumentParser) -> None:
+    action.add_argument("--keep", type=int, required=True)
+    action.add_argument(
+        "--spare", nargs="+", type=release_id, default=[], help="releases that other hosts may roll back to"
+    )
 
 
 def run_action(args: argparse.Namespace, action: str) -> int:
@@ -142,6 +156,9 @@ def run_action(args: argparse.Namespace, action: str) -> int:
     node = host.load()
     if args.action == "list":
         print(json.dumps(listing(node), indent=2, sort_keys=True))
+        return 0
+    if args.action == "lease":  # without the lock, which a step may hold for minutes
+        (rollout.renew_lease if args.change == "renew" else rollout.end_lease)()
         return 0
     if args.action == "verify":
         from bulkhead.node.release.verify import verify  # as in change()
@@ -162,26 +179,30 @@ def run_action(args: argparse.Namespace, action: str) -> int:
     with host.locked(action):
         settings.install(node)
         change(node, args)
-        if args.action in ("receive", "configure", "settings", "prune"):
+        if args.action in ("receive", "configure", "settings", "prune", "finish"):
             settings.install(node)
     return 0
 
 
 def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
     # Imported here, because `bulkhead status` waits for `release list`.
+    from bulkhead.node.release import switch
     from bulkhead.node.release.drain import drain, undrain
+    from bulkhead.node.release.ensure import ensure
     from bulkhead.node.release.receive import receive
     from bulkhead.node.release.reload import reload, restart
     from bulkhead.node.release.remove import prune, retire
-    from bulkhead.node.release.switch import ensure, start, switch
 
     match args.action:
         case "receive":
             os.nice(19)  # a release is thousands of files, and this host is serving requests meanwhile
             receive(node, args.id, args.sha256, args.archive, args.head_sha256)
         case "configure":
-            settings.stage(node, args.id, json.load(sys.stdin))
+            staged = json.load(sys.stdin)
+            switch.settle(node)
+            settings.stage(node, args.id, staged)
         case "settings":
+            switch.settle(node)
             settings.discard_staged(node)
         case "check":
             request = "" if sys.stdin.isatty() else sys.stdin.read()
@@ -190,10 +211,25 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
             migrate(node, args.id)
         case "after":
             after(node, args.id, args.command)
-        case "start":
-            start(node, args.id)
         case "switch":
-            switch(node, args.id, args.sha256, args.later, revert=args.revert)
+            switch.switch(node, args.id, args.sha256)
+        case "start":
+            switch.start(node, args.id, args.sha256, args.only, args.fallback)
+        case "flip":
+            switch.flip(node, args.id, args.only)
+        case "stop-old":
+            switch.stop_old(node, args.id, args.only)
+        case "finish":
+            switch.finish(node, args.id)
+            try:
+                prune(node, args.keep, args.spare, wait=False)
+            except (OSError, Refusal) as error:  # the release is live anyway
+                print(f"could not remove old releases: {error}")
+        case "revert":
+            switch.revert(node, args.id, args.only)
+        case "expire":
+            switch.settle(node)
+            rollout.end_lease()
         case "ensure":
             from bulkhead.node.release.catch_up import after_converge  # loads TLS
 
@@ -209,7 +245,6 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
         case "restart":
             restart(node)
         case "prune":
-            # Deploys pass --spare. An operator prunes to free space, and needs it when this returns.
-            prune(node, args.keep, args.spare, wait=not args.spare)
+            prune(node, args.keep, args.spare)
         case "retire":
             retire(node, args.pools, args.dry_run)

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace, sync_directory
-from bulkhead.node.release import host, marks, services, switch, systemd, timers
+from bulkhead.node.release import host, instances, marks, services, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import Service
 from bulkhead.node.release.timers import Timer
@@ -106,5 +106,5 @@ def undrain(node: ApplicationHost) -> None:
     if down:
         systemd.systemctl("start", "--no-block", *down)
     services.wait_ready(drained, release)
-    switch.enable_only(node, release)
+    instances.enable_only(node, release)
     print(f"undrained, on {release}", flush=True)

@@ -14,12 +14,13 @@ from typing import Any
 from bulkhead.node.errors import Busy, Refusal
 from bulkhead.node.instance import SUFFIX, command_line
 from bulkhead.node.release import systemd
-from bulkhead.node.release.services import TYPES, Service
+from bulkhead.node.release.services import TYPES, Pool, Service
 from bulkhead.node.release.timers import Timer
 
 SETTINGS_FILE = f"/etc/bulkhead/release{SUFFIX}.json"
 SERVICES_DIRECTORY = f"/etc/bulkhead/release{SUFFIX}.d"  # a file of each role whose services run here
 LOCK_FILE = f"/run/lock/bulkhead-release{SUFFIX}.lock"
+RUNTIME = pathlib.Path("/run")
 CATCH_UP = "catch-up"  # an action that holds the lock
 # The units of the roles celery and processes do not start while this file exists.
 DRAIN_MARK = pathlib.Path(f"/var/lib/bulkhead/drained{SUFFIX}")
@@ -35,6 +36,7 @@ class ApplicationHost:
         self.current_link = self.directory / "current"
         self.previous_link = self.directory / "previous"
         self.static_link = self.directory / "static"
+        self.runtime = RUNTIME / self.application
         self.environment_file: str = settings["environment_file"]
         self.migrate: list[str] = settings["migrate"]
         self.migrate_deadline_seconds: float = settings["migrate_deadline_seconds"]
@@ -60,6 +62,10 @@ class ApplicationHost:
 
     def units(self, release: str) -> list[str]:
         return [service.unit(release) for service in self.services]
+
+    @property
+    def pools(self) -> list[Service]:
+        return [service for service in self.services if isinstance(service, Pool)]
 
     @property
     def drained(self) -> dict[str, str] | None:
@@ -100,7 +106,8 @@ class ApplicationHost:
     def installed(self) -> list[str]:
         if not self.releases.is_dir():
             return []
-        return sorted(path.name for path in self.releases.iterdir() if (path / "received.json").exists())
+        trees = (path for path in self.releases.iterdir() if not path.is_symlink())
+        return sorted(tree.name for tree in trees if (tree / "received.json").exists())
 
     def require(self, release: str) -> dict[str, Any]:
         """The release's record. Raises Refusal if the release is not on this host."""

@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 import shutil
 from collections.abc import Sequence
+from dataclasses import asdict
 from typing import Any
 
 from bulkhead.node.disks.budget import deploy_reserve_bytes
-from bulkhead.node.release import host, marks, settings, systemd, timers
+from bulkhead.node.release import host, marks, rollout, settings, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import KINDS
 
@@ -18,6 +19,7 @@ ARCHIVES = "/var/tmp"  # noqa: S108 - the controller writes there
 def listing(node: ApplicationHost) -> dict[str, Any]:
     running = host.running(node)
     started = host.enabled(node)
+    record = rollout.load(node)
     services = {
         service: {
             "running": {
@@ -33,6 +35,7 @@ def listing(node: ApplicationHost) -> dict[str, Any]:
         "application": node.application,
         "current": node.current,
         "previous": node.previous,
+        "rollout": asdict(record) if record else None,
         "drained": node.drained,
         **marks.listing(node),
         "free_bytes": shutil.disk_usage(node.directory).free,

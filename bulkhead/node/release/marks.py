@@ -12,7 +12,7 @@ from typing import Any
 
 from bulkhead.node.application.service_environment import digests, read
 from bulkhead.node.files import replace, sync_directory
-from bulkhead.node.release import settings
+from bulkhead.node.release import host, settings, systemd
 from bulkhead.node.release.host import ApplicationHost
 
 DeployMark = dict[str, Any]
@@ -48,6 +48,15 @@ def complete(node: ApplicationHost) -> None:
         sync_directory(node.directory)
 
 
+def leave_service(node: ApplicationHost) -> None:
+    try:
+        for release in {instance for _, instance in host.enabled(node)} | set(filter(None, [node.current])):
+            (node.releases / release / STALE).touch()
+    finally:
+        if units := [service.unit(release) for service, release in host.running(node)]:
+            systemd.systemctl("stop", "--no-block", *units)
+
+
 def fingerprint(node: ApplicationHost, own: settings.Settings) -> dict[str, str]:
     """Digests of the application's settings, its description, and the login that every rotation changes."""
     login = {"DATABASE_USER": read(Path(node.environment_file)).get("DATABASE_USER", "")}
@@ -59,8 +68,8 @@ def publish(node: ApplicationHost, mark: DeployMark) -> None:
     """Stores a deploy's mark. Its `missed` has only the settings that vary by host, with None if unset."""
     common = fingerprint(node, settings.of_release(node, mark["release"]))
     missed = {
-        host: {name: digest for name, digest in (common | own).items() if digest}
-        for host, own in mark["missed"].items()
+        absent: {name: digest for name, digest in (common | own).items() if digest}
+        for absent, own in mark["missed"].items()
     }
     save(node, APPLIED, mark | {"missed": missed, "sha256": node.require(mark["release"])["sha256"]})
 

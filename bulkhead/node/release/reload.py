@@ -67,7 +67,7 @@ def restart(node: ApplicationHost) -> None:
             if time.monotonic() > deadline:
                 raise
             time.sleep(systemd.POLL_SECONDS)  # retry interval
-    services.wait_accepting(node.wanted, release)
+    services.wait_accepting(node.pools, release)
     # The next host's turn comes when this program exits, and load balancers must never see both as down.
     time.sleep(LOAD_BALANCERS_SECONDS)
     print(f"restarted {release}", flush=True)

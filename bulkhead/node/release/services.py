@@ -6,14 +6,19 @@ import contextlib
 import os
 import pathlib
 import signal
+import socket
 import time
 from collections.abc import Iterable
 from typing import Any
 
+from bulkhead.node.application.gates import ACCEPTING, CONSUMES
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import journal, systemd
 
+# The parts of a host that a deploy switches at different times.
+WORKERS, POOLS = PARTS = ("workers", "pools")
 ACCEPT_SECONDS = 30
+GATE_POLL_SECONDS = 0.05
 _DEFAULT_DEADLINE_SECONDS = 120  # of the role gunicorn. Whoever changes it expects a slow start
 
 
@@ -21,7 +26,9 @@ class Service:
     """A part of the application that runs as one systemd instance for each release."""
 
     kind = ""
-    drains = False  # a drained host does not run it
+    part = WORKERS
+    has_gate = False  # it can run without taking work
+    competes = False  # without a gate or a lease, it would take work from the next release
 
     def __init__(self, application: str, name: str, settings: dict[str, Any], role: dict[str, Any]) -> None:
         self.name = name
@@ -32,12 +39,17 @@ class Service:
         self.start_deadline_seconds = settings["start_deadline_seconds"]
         self.drain_deadline_seconds = settings["drain_deadline_seconds"]
 
+    @property
+    def drains(self) -> bool:
+        """Whether a drained host stops it."""
+        return self.part == WORKERS
+
     def unit(self, release: str) -> str:
         return f"{self.prefix}@{release}.service"
 
     def ask_ready(self, _release: str, properties: systemd.Properties) -> tuple[bool, str]:
         """Whether it is ready, and why not. It notifies systemd; a queue's worker does so once it is
-        registered as a consumer."""
+        connected."""
         status = properties["StatusText"] or "it has sent no status yet"
         state = properties["ActiveState"]
         return state == "active", f"{state}/{properties['SubState']}: {status}"
@@ -45,8 +57,8 @@ class Service:
     def is_accepting(self, _release: str) -> bool:
         return True
 
-    def close_websockets(self, release: str) -> None:
-        """Closes websockets on a drained server. Their clients reconnect to another one."""
+    def wake(self, release: str) -> None:
+        """Lets the instance notice now that its gate has opened or closed."""
 
     def reload(self, release: str) -> str:
         """Services read their environment when they start. Other hosts take the work meanwhile."""
@@ -59,10 +71,12 @@ class Service:
 
 class Pool(Service):
     kind = "pools"
+    part = POOLS
+    has_gate = True
 
-    def ask_ready(self, release: str, properties: systemd.Properties | None) -> tuple[bool, str]:
+    def ask_ready(self, release: str, properties: systemd.Properties) -> tuple[bool, str]:
         # Its socket also accepts connections while no process serves them, for example during a restart.
-        if properties and properties["ActiveState"] != "active":
+        if properties["ActiveState"] != "active":
             return super().ask_ready(release, properties)
         # Most calls of this program need no HTTP, and importing it would dominate their run time.
         from bulkhead.node.application.private_door import ask
@@ -70,11 +84,12 @@ class Pool(Service):
         return ask(self.role, f"{self.runtime}@{release}.ready.sock")
 
     def is_accepting(self, release: str) -> bool:
-        return pathlib.Path(f"{self.runtime}@{release}/accepting").exists()
+        return pathlib.Path(f"{self.runtime}@{release}/{ACCEPTING}").exists()
 
-    def close_websockets(self, release: str) -> None:
-        if self.settings.get("interface") == "asgi":  # see asgi_worker.py
-            systemd.systemctl("kill", "--kill-whom=main", "--signal=USR1", self.unit(release), check=False)
+    def wake(self, release: str) -> None:
+        with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
+            connection.setblocking(False)
+            connection.connect(f"{self.runtime}@{release}.ready.sock")
 
     def reload(self, release: str) -> str:
         return reload_workers(self, self.unit(release))
@@ -82,23 +97,26 @@ class Pool(Service):
 
 class Queue(Service):
     kind = "queues"
-    drains = True
+    has_gate = True
 
     def __init__(self, application: str, name: str, settings: dict[str, Any], role: dict[str, Any]) -> None:
         super().__init__(application, f"queue-{name}", settings, role)
         self.name = name
 
+    def is_accepting(self, release: str) -> bool:
+        unit = self.unit(release)
+        return systemd.shown([unit], "StatusText")[unit]["StatusText"].startswith(CONSUMES)
+
 
 class Beat(Service):
     kind = "beat"
-    drains = True
 
 
 class Process(Service):
     """One copy of a long-running command."""
 
     kind = "processes"
-    drains = True
+    competes = True
 
     def __init__(self, application: str, name: str, settings: dict[str, Any], role: dict[str, Any]) -> None:
         super().__init__(application, f"process-{name}", settings, role)
@@ -116,6 +134,7 @@ class Single(Process):
     """A command that runs once in the cluster. Every worker host has the program that may run it."""
 
     kind = "singles"
+    competes = False
 
     def ask_ready(self, release: str, properties: systemd.Properties) -> tuple[bool, str]:
         """Whether the command runs, here or on another host. It cannot run beside the previous release, so a
@@ -134,6 +153,7 @@ class Ssh(Service):
     """Serves sshd's lookups. SSH sessions belong to no release, and this program never closes them."""
 
     kind = "ssh"
+    part = POOLS
 
 
 TYPES: tuple[type[Service], ...] = (Pool, Queue, Beat, Process, Single, Ssh)
@@ -178,18 +198,17 @@ def wait_ready(services: Iterable[Service], release: str) -> None:
 
 
 def wait_accepting(services: Iterable[Service], release: str) -> None:
-    """Waits until each pool accepts on its shared socket. Workers check each second and on a request."""
+    """Waits until each pool accepts on its shared socket, and each queue's worker consumes."""
     deadline = time.monotonic() + ACCEPT_SECONDS
     for service in services:
-        if isinstance(service, Pool) and not service.is_accepting(release):
-            service.ask_ready(release, None)
+        service.wake(release)
         while not service.is_accepting(release):
             if time.monotonic() > deadline:
                 raise Refusal(
-                    f"{service.unit(release)}: release {release} is ready and current but gets no requests\n"
+                    f"{service.unit(release)}: release {release} is ready, but takes no work\n"
                     f"{journal.last_output(service.unit(release))}"
                 )
-            time.sleep(systemd.POLL_SECONDS)  # polling interval
+            time.sleep(GATE_POLL_SECONDS)  # polling interval
 
 
 def reload_workers(pool: Pool, unit: str) -> str:

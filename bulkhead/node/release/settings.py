@@ -19,6 +19,7 @@ from typing import Any
 
 from bulkhead.node.application.service_environment import digests, read, text_of
 from bulkhead.node.files import replace
+from bulkhead.node.release import rollout
 from bulkhead.node.release.host import ApplicationHost
 
 Settings = dict[str, Any]  # `values`, `aliases` and `secrets`, each by name
@@ -28,8 +29,7 @@ CONVERGED = "settings.json"
 DEPLOYED = "settings.deployed.json"
 # In a release. The record has the names of its secrets only. Without one, it has the converged settings.
 RECORD = "settings.json"
-STAGED = "settings.staged.json"  # for its next switch
-UNDO = "settings.undo.json"  # from before a change of the current release's settings
+STAGED = "settings.staged.json"  # for its next switch, which makes them final
 
 ENVIRONMENT, DIRECT = "environment", "environment.direct"
 # The second file has etcd's password, which systemd passes only to units that hold a lease.
@@ -80,7 +80,9 @@ def last_applied(node: ApplicationHost) -> Settings:
 
 
 def of_release(node: ApplicationHost, release: str, *, staged: bool = False) -> Settings:
-    tree = node.releases / release
+    """`staged`: as after its next switch. During that switch, it has those settings anyway."""
+    tree, switch = node.releases / release, rollout.load(node)
+    staged = staged or (switch is not None and switch.release == release)
     new = (_read(tree / STAGED) if staged else None) or {"secrets": {}}
     record = _record_of(new) if "values" in new else _read(tree / RECORD) or _record_of(_converged(node))
     return _with_secrets(record, _deployed(node)["secrets"] | new["secrets"])
@@ -135,7 +137,7 @@ def is_installed(node: ApplicationHost) -> bool:
     for release in node.installed():
         tree, settings = node.releases / release, of_release(node, release)
         directory = _etc(node) if settings == converged else _etc(node) / "releases" / release
-        if (tree / STAGED).exists() or (tree / UNDO).exists() or (tree / "etc").resolve() != directory:
+        if (tree / STAGED).exists() or (tree / "etc").resolve() != directory:
             return False
         files = environments(node, settings).items()
         if any(not (directory / name).exists() or read(directory / name) != values for name, values in files):
@@ -146,26 +148,22 @@ def is_installed(node: ApplicationHost) -> bool:
 def stage(node: ApplicationHost, release: str, settings: Settings, *, discards_others: bool = True) -> None:
     """Keeps the settings for the release's next switch. A rollback sends only `secrets`."""
     node.require(release)
-    tree = node.releases / release
     if discards_others:
-        discard_staged(node, keep=release if _is_interrupted(tree) else "")
-    _write(tree / STAGED, settings)
+        discard_staged(node)
+    _write(node.releases / release / STAGED, settings)
 
 
-def _is_interrupted(tree: Path) -> bool:
-    """Whether the release's services may not have been reloaded after a change."""
-    return (tree / UNDO).exists() and (tree / STAGED).exists()
+def would_change(node: ApplicationHost, release: str) -> bool:
+    return of_release(node, release) != of_release(node, release, staged=True)
 
 
-def commit(node: ApplicationHost, release: str) -> bool:
-    """Makes the staged settings the release's. Returns whether its running services must be reloaded."""
+def commit(node: ApplicationHost, release: str, *, leaving: str | None) -> None:
+    """Makes the staged settings the release's. The one that it replaces keeps its own, for a rollback."""
     tree, converged = node.releases / release, _converged(node)
-    before, after = of_release(node, release), of_release(node, release, staged=True)
-    if node.current not in (None, release):
-        leaving = node.releases / node.current / RECORD
-        _write(leaving, _read(leaving) or _record_of(converged))
-    elif node.current and before != after and not _is_interrupted(tree):
-        _write(tree / UNDO, [_read(tree / RECORD), _read(_etc(node) / DEPLOYED)])
+    after = of_release(node, release, staged=True)
+    if leaving and leaving != release:
+        file = node.releases / leaving / RECORD
+        _write(file, _read(file) or _record_of(converged))
     if staged := _read(tree / STAGED):
         last = _deployed(node)
         record = _record_of(staged) if "values" in staged else last["record"]
@@ -173,39 +171,23 @@ def commit(node: ApplicationHost, release: str) -> bool:
         is_new = deployed != {"record": _record_of(converged), "secrets": converged["secrets"]}
         _write(_etc(node) / DEPLOYED, deployed if is_new else None)
     _write(tree / RECORD, None if _record_of(after) == _record_of(converged) else _record_of(after))
-    install(node)
-    return release == node.current and _is_interrupted(tree)
 
 
-def finish(node: ApplicationHost, release: str) -> None:
+def discard(node: ApplicationHost, release: str) -> None:
     _write(node.releases / release / STAGED, None)
+    install(node)
 
 
-def revert(node: ApplicationHost, release: str) -> bool:
-    """Reverts the last change of the current release's settings. Returns whether there was one."""
-    tree = node.releases / release
-    undo = _read(tree / UNDO)
-    finish(node, release)
-    if undo:
-        _write(tree / RECORD, undo[0])
-        _write(_etc(node) / DEPLOYED, undo[1])
-        _write(tree / UNDO, None)
-        install(node)
-    return bool(undo)
-
-
-def discard_staged(node: ApplicationHost, keep: str = "") -> None:
+def discard_staged(node: ApplicationHost) -> None:
     """So that no later switch applies the settings of a deploy that has failed."""
-    for release in set(node.installed()) - {keep}:
-        for name in (STAGED, UNDO):
-            _write(node.releases / release / name, None)
+    for release in node.installed():
+        _write(node.releases / release / STAGED, None)
 
 
 def listing(node: ApplicationHost) -> dict[str, dict[str, str]]:
     """Digests of the settings that were last deployed or converged, and of those that run now."""
     current = node.current
-    is_known = current is not None and not _is_interrupted(node.releases / current)
     return {
         "applied": digests(last_applied(node)),
-        "running": digests(of_release(node, current)) if current and is_known else {},
+        "running": digests(of_release(node, current)) if current else {},
     }

@@ -1,172 +1,256 @@
-"""Lets a release take over from the one that serves, and keeps the current one running."""
+"""Lets a release take over from the one that serves: start, flip and finish, or else revert (ADR 5).
+
+A deploy takes each step on many hosts, and can limit it to their `workers` or their `pools`. Until `finish`,
+the old release keeps running, and the host returns to it by itself if the controller falls silent.
+
+New settings for the current release take the same steps. Its pools cannot run twice under one name, so a
+second instance serves until the first has restarted. Its workers restart at their flip.
+"""
 
 from __future__ import annotations
 
-import os
-import pathlib
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
+from dataclasses import replace
 
+from bulkhead.node.application.gates import NEXT
 from bulkhead.node.errors import Refusal
-from bulkhead.node.files import sync_directory
 from bulkhead.node.instance import command_line
-from bulkhead.node.release import host, marks, remove, services, settings, slices, static, systemd, timers
+from bulkhead.node.release import instances, marks, rollout, settings, slices, systemd
 from bulkhead.node.release.host import ApplicationHost
-from bulkhead.node.release.reload import reload
-from bulkhead.node.release.services import KINDS, Pool, Process, Single
+from bulkhead.node.release.rollout import Rollout
+from bulkhead.node.release.services import PARTS, POOLS, WORKERS, Pool, Service, Single
 
 
-def start(node: ApplicationHost, release: str) -> None:
-    """Starts a release while the server is drained. It gets no requests until `switch`, which waits for it
-    to be ready, or stops it if another release is chosen."""
-    node.require(release)
-    units = [service.unit(release) for service in node.services if not service.drains]
-    systemd.refresh(units)
-    systemd.systemctl("start", "--no-block", *units)
-    for (service, other), (state, _) in host.running(node).items():
-        if other != release and state == "active":
-            service.close_websockets(other)
+def switch(node: ApplicationHost, release: str, sha256: str | None = None) -> None:
+    """Takes all steps. If the release does not become ready, the host keeps what it has."""
+    _open(node, release, sha256, None)
+    try:
+        start(node, release, sha256)
+        flip(node, release)
+        stop_old(node, release)
+    except (Refusal, KeyboardInterrupt):
+        _revert_quietly(node)
+        raise
+    finish(node, release)
 
 
-def switch(
+def start(
     node: ApplicationHost,
     release: str,
-    sha256: str | None,
-    later: Collection[str] = (),
-    *,
-    revert: bool = False,
+    sha256: str | None = None,
+    parts: Collection[str] = PARTS,
+    fallback: str | None = None,
 ) -> None:
-    """Services of a kind in `later` stay on their release until the next switch."""
-    record = node.require(release)
-    if sha256 and record["sha256"] != sha256:
-        raise Refusal(
-            f"release {release} on this host came from sha256 {record['sha256']}, "
-            f"expected {sha256}; run: {command_line('deploy')}"
-        )
-    before = node.current
-    if before == release:
-        change_settings(node, release, revert=revert)
-    (node.releases / release / marks.STALE).unlink(missing_ok=True)
-    systemd.refresh(node.units(release))
+    """Starts the release behind closed gates, and waits until it is ready."""
+    record = _open(node, release, sha256, fallback)
     if node.drained:
         print("drained: background work stays stopped until `release undrain`", flush=True)
-    wanted = [service for service in node.wanted if service.kind not in later]
-    if wanted:
-        systemd.systemctl("start", "--no-block", *(service.unit(release) for service in wanted))
-    # From now on both start at boot. The one that `current` points to gets the requests.
-    systemd.start_at_boot(missing_at_boot(node, release, later))
-    # An older release may lack a command that came later, and a rollback must succeed without it.
-    is_newest = record["received"] >= max(node.received(other) for other in node.installed())
-    required = [service for service in wanted if is_newest or not isinstance(service, Process)]
-    try:
-        services.wait_ready(required, release)
-    except (Refusal, KeyboardInterrupt):
-        if before != release:
-            systemd.not_at_boot(node.units(release))
-            systemd.systemctl("stop", *node.units(release), check=False)
-            print(
-                f"release {release} was stopped; serving: {before or 'nothing, there was no release'}",
-                flush=True,
-            )
-        raise
-    if before != release:
-        settings.commit(node, release)
-        settings.finish(node, release)
-        if before:
-            move(node.previous_link, before)
-        move(node.current_link, release)
-    services.wait_accepting(wanted, release)
-    enable_only(node, release, later)
-    # After a power failure this host starts with this release. Not `sync`, which would wait for a dead filer.
-    sync_directory(node.directory)
-    sync_directory(systemd.BOOT_LINKS)
+    wanted = _services(node, parts)
+    second = _pools(wanted) if _instance(node, record) != release else []
+    if second and not (link := node.releases / f"{release}{NEXT}").is_symlink():
+        link.symlink_to(release)
+    instances.start(node, second, f"{release}{NEXT}", wait=False)
+    instances.start(node, [service for service in wanted if service not in second], release)
+    instances.wait_ready(node, second, f"{release}{NEXT}")
+
+
+def flip(node: ApplicationHost, release: str, parts: Collection[str] = PARTS) -> None:
+    """Gives the release the tasks, or the requests. The old one keeps running, behind its closed gates."""
+    record = _require(node, release)
+    if WORKERS in parts:
+        instances.restart(node, _outdated(node, record, [WORKERS]), release)
+        _flip_workers(node, release)
+    if POOLS in parts or not node.pools:
+        _flip_pools(node, _instance(node, record))
+
+
+def stop_old(node: ApplicationHost, release: str, parts: Collection[str] = PARTS) -> None:
+    """Stops the old release, once it has finished its work."""
+    instances.restart(node, _outdated(node, _require(node, release), parts), release)
+    if POOLS in parts:
+        _flip_pools(node, release)
+    _stop_others(node, release, parts)
+
+
+def finish(node: ApplicationHost, release: str) -> None:
+    """Makes the switch final, even if the caller is gone."""
+    rollout.save(node, replace(_require(node, release), fallback=None))
+    stop_old(node, release)
     marks.complete(node)
-    old = [
-        service.unit(other)
-        for service, other in host.running(node)
-        if other != release and service.kind not in later
-    ]
-    if old:
-        print(f"stopping {' '.join(old)}: finishing current work", flush=True)
-        systemd.systemctl("stop", *old)
-        # A command that runs once in the cluster can start only now.
-        services.wait_ready([single for single in required if isinstance(single, Single)], release)
-    slices.unpin(node)
-    # An instance that failed earlier stays listed until it is reset.
-    systemd.systemctl("reset-failed", *node.units("*"), check=False)
+    _close(node)
     print(f"serving {release}", flush=True)
 
 
-def change_settings(node: ApplicationHost, release: str, *, revert: bool) -> None:
-    """Reloads the current release with its staged settings. Restores the old settings if that fails."""
-    if revert:
-        if settings.revert(node, release):
-            reload(node, KINDS)
+def revert(node: ApplicationHost, release: str | None = None, parts: Collection[str] = PARTS) -> None:
+    """Returns to a release, by default the one before the switch, with the settings that it had.
+
+    If that release is no longer ready, the host keeps the one that serves, and this raises Refusal.
+    """
+    record = rollout.load(node)
+    release = release or (record and record.before) or node.current
+    if release is None or marks.load(node, marks.PENDING):  # it has nothing that it may serve
+        marks.leave_service(node)
+        instances.stop_others(node, node.services, None)
+        _close(node)
         return
-    if settings.commit(node, release):
-        try:
-            reload(node, KINDS)
-            pools = [
-                pool for pool, other in host.running(node) if isinstance(pool, Pool) and other == release
-            ]
-            services.wait_ready(pools, release)
-        except Refusal:
-            change_settings(node, release, revert=True)
-            raise
-    settings.finish(node, release)
+    restarted = []
+    if record and record.release == record.before:
+        restarted = _restarted(node, record)
+        settings.discard(node, record.release)
+    try:
+        _return_to(node, release, parts, restarted)
+    except Refusal:
+        _keep_current(node)
+        raise
+    if WORKERS in parts:
+        _stop_others(node, release, PARTS)
+        _close(node)
+        print(f"serving {release}", flush=True)
 
 
-def ensure(node: ApplicationHost, *, changed: bool = False) -> None:
-    """Starts the current release and makes it the only one that starts at boot. The role calls this."""
-    changed = remove.forget_services(node) or changed
-    changed = timers.ensure(node.timers) or changed
-    static.collect(node)
-    release = node.current
-    if not release:
-        print("changed" if changed else "unchanged: no release is current")
+def settle(node: ApplicationHost) -> None:
+    """Ends an unfinished switch, as when its lease expires. A failure is only printed, because it must not
+    block the deploy of a fix."""
+    if not (record := rollout.load(node)):
         return
+    print(f"the switch to {record.release} was not finished", flush=True)
+    if record.fallback:
+        _revert_quietly(node, record.fallback)
+        return
+    try:
+        switch(node, record.release)
+    except Refusal as refusal:
+        print(refusal, flush=True)
+
+
+def _open(node: ApplicationHost, release: str, sha256: str | None, fallback: str | None) -> Rollout:
+    received = node.require(release)["sha256"]
+    if sha256 and received != sha256:
+        raise Refusal(
+            f"release {release} on this host came from sha256 {received}, "
+            f"expected {sha256}; run: {command_line('deploy')}"
+        )
+    record = rollout.load(node)
+    if record and record.release == release:
+        return record
+    settle(node)
+    record = Rollout(release, node.current, fallback)
+    if node.current == release and settings.would_change(node, release):
+        record = replace(record, changes_settings=True, invocations=instances.invocations(node, release))
+    rollout.start_lease()
+    rollout.save(node, record)
+    settings.install(node)
+    (node.releases / release / marks.STALE).unlink(missing_ok=True)
+    systemd.refresh(node.units(release))
+    instances.consume(node, node.current)
+    return record
+
+
+def _require(node: ApplicationHost, release: str) -> Rollout:
+    record = rollout.load(node)
+    if not record or record.release != release:
+        raise Refusal(
+            f"release {release} is not started on this host. A host undoes a switch when it has not heard "
+            f"from the deploy for {rollout.LEASE_SECONDS} s"
+        )
+    return record
+
+
+def _close(node: ApplicationHost) -> None:
+    if record := rollout.load(node):
+        if node.current == record.release:
+            settings.commit(node, record.release, leaving=record.before)
+        settings.discard(node, record.release)
+        if record.before and record.before != node.current:
+            instances.move(node.previous_link, record.before)
+    instances.consume(node, None)
+    for link in node.releases.glob(f"*{NEXT}"):
+        link.unlink()
+    rollout.close(node)
+    slices.unpin(node)
+    # An instance that failed earlier stays listed until it is reset.
+    systemd.systemctl("reset-failed", *node.units("*"), check=False)
+
+
+def _services(node: ApplicationHost, parts: Collection[str]) -> list[Service]:
+    return [service for service in node.wanted if service.part in parts]
+
+
+def _pools(services: Sequence[Service]) -> list[Service]:
+    return [service for service in services if isinstance(service, Pool)]
+
+
+def _outdated(node: ApplicationHost, record: Rollout, parts: Collection[str]) -> list[Service]:
+    """The services that still run with the old settings."""
+    now = instances.invocations(node, record.release) if record.invocations else {}
+    units = {unit for unit, _ in now.items() & record.invocations.items()}
+    return [service for service in _services(node, parts) if service.unit(record.release) in units]
+
+
+def _restarted(node: ApplicationHost, record: Rollout) -> list[Service]:
+    """The services that already run with the new settings."""
+    now = instances.invocations(node, record.release) if record.changes_settings else {}
+    units = {unit for unit, _ in now.items() - record.invocations.items()}
+    return [service for service in node.wanted if service.unit(record.release) in units]
+
+
+def _instance(node: ApplicationHost, record: Rollout) -> str:
+    """The one whose pools have the new release and settings."""
+    return f"{record.release}{NEXT}" if _pools(_outdated(node, record, [POOLS])) else record.release
+
+
+def _flip_workers(node: ApplicationHost, release: str) -> None:
+    if instances.consumer(node) != release:
+        workers = _services(node, [WORKERS])
+        instances.consume(node, release)
+        instances.start(node, workers, release)
+        instances.hand_over(node, workers, release)
+
+
+def _flip_pools(node: ApplicationHost, instance: str) -> None:
+    if instances.serving(node) == instance:
+        instances.enable_only(node, instance.removesuffix(NEXT))
+        return
+    instances.start(node, node.pools, instance)
+    instances.serve(node, instance)
+    instances.hand_over(node, node.pools, instance)
+
+
+def _stop_others(node: ApplicationHost, release: str, parts: Collection[str]) -> None:
+    if instances.stop_others(node, [service for service in node.services if service.part in parts], release):
+        # A command that runs once in the cluster can start only now.
+        singles = [service for service in _services(node, parts) if isinstance(service, Single)]
+        instances.wait_ready(node, singles, release)
+
+
+def _return_to(
+    node: ApplicationHost, release: str, parts: Collection[str], restarted: Sequence[Service]
+) -> None:
     node.require(release)
-    up = host.running(node)
-    down = [service for service in node.wanted if (service, release) not in up]
-    if down:
-        systemd.refresh([service.unit(release) for service in down])
-        # A new command may need the next release: `bulkhead status` shows whether it runs.
-        commands = [service.unit(release) for service in down if isinstance(service, Process)]
-        others = [service.unit(release) for service in down if not isinstance(service, Process)]
-        if commands:
-            systemd.systemctl("start", "--no-block", *commands)
-        if others:
-            systemd.systemctl("start", *others)
-    changed = enable_only(node, release) or bool(down) or changed
-    if down:
-        services.wait_accepting(node.wanted, release)
-    print("changed" if changed else "unchanged")
+    (node.releases / release / marks.STALE).unlink(missing_ok=True)
+    instances.start(node, _services(node, [POOLS]), release, wait=False)
+    for pool in _pools(restarted):
+        pool.reload(release)  # gracefully, because it may be serving
+    if node.pools or WORKERS in parts:
+        _flip_pools(node, release)
+    if WORKERS in parts:
+        others = [service for service in restarted if not isinstance(service, Pool)]
+        instances.restart(node, others, release)
+        _flip_workers(node, release)
 
 
-def move(link: pathlib.Path, release: str) -> None:
-    """Points the link at the release atomically."""
-    temporary = link.with_name(f".{link.name}.new")
-    temporary.unlink(missing_ok=True)
-    temporary.symlink_to(f"releases/{release}")
-    os.replace(temporary, link)
+def _keep_current(node: ApplicationHost) -> None:
+    """Leaves one release, whether it is ready or not."""
+    if current := node.current:
+        instances.consume(node, current)
+        instances.start(node, node.wanted, current, wait=False)
+        instances.serve(node, current)
+    instances.stop_others(node, node.services, current)
+    _close(node)
 
 
-def missing_at_boot(node: ApplicationHost, release: str, later: Collection[str] = ()) -> list[str]:
-    started = host.enabled(node)
-    return [
-        service.unit(release)
-        for service in node.services
-        if service.kind not in later and (service, release) not in started
-    ]
-
-
-def enable_only(node: ApplicationHost, release: str, later: Collection[str] = ()) -> bool:
-    """Makes this release the only one that starts at boot. Returns whether anything changed."""
-    others = [
-        service.unit(other)
-        for service, other in host.enabled(node)
-        if other != release and service.kind not in later
-    ]
-    missing = missing_at_boot(node, release, later)
-    systemd.start_at_boot(missing)
-    systemd.not_at_boot(others)
-    return bool(others or missing)
+def _revert_quietly(node: ApplicationHost, release: str | None = None) -> None:
+    try:
+        revert(node, release)
+    except Refusal as refusal:
+        print(refusal, flush=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release import host, marks, remove, settings, static, timers
+from bulkhead.node.release import host, marks, remove, rollout, settings, static, timers
 from bulkhead.node.release.host import ApplicationHost
 
 
@@ -14,6 +14,7 @@ def verify(node: ApplicationHost) -> None:
         "static files": not static.is_collected(node),
         "obsolete units": bool(remove.obsolete_units(node)),
         "a missed deploy": bool(marks.load(node, marks.PENDING)),
+        "an unfinished switch": bool(rollout.load(node)),
         "timers": bool(timers.stopped(node.timers)),
     }
     if release := node.current:

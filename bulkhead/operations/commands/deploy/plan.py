@@ -3,32 +3,32 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine
-from bulkhead.config.problem import listed
 from bulkhead.config.shape import share
-from bulkhead.operations.tiers.app_servers.pools import (
-    Balancers,
-    Mark,
-    ServerPool,
-    enough_without,
-    serving,
-    spare_servers,
-)
+from bulkhead.node.release.services import POOLS, WORKERS
 from bulkhead.operations.tiers.application.hosts import AppNode, Target
-from bulkhead.terminal.text import plural
 
 DEPLOY, ROLLBACK = "deploy", "rollback"
 
 
 @dataclass(frozen=True)
 class Batch:
+    """Hosts whose pools, or whose workers, switch together."""
+
     name: str
     hosts: tuple[str, ...]
-    at_once: int
-    pools: bool  # application servers, which are drained and baked; not workers
+    pools: bool
+
+    @property
+    def part(self) -> str:
+        return POOLS if self.pools else WORKERS
+
+
+# Batches, or pieces of them, that run both releases at the same time.
+Wave = tuple[Batch, ...]
 
 
 @dataclass(frozen=True)
@@ -37,23 +37,21 @@ class DeployPlan:
     target: Target
     nodes: Mapping[str, AppNode]
     batches: tuple[Batch, ...]
+    waves: tuple[Wave, ...]
     to_stage: tuple[str, ...]  # hosts that need the archive
     migrate: tuple[str, ...]  # command; empty if no migration runs
-    beats: tuple[str, ...]  # hosts with services that switch at the end
     held: frozenset[str]  # drained by an operator: switched, and left drained
-    marked: frozenset[str]  # drained by an interrupted operation only: undrained afterwards
-    own: frozenset[Mark]  # all marks of that operation, also on hosts in `held`
-    swapped: frozenset[str]  # switched in place, because too few other servers are up
     lost: Mapping[str, str] = field(default_factory=dict)  # unreachable hosts, with the reason
     before: Mapping[str, str | None] = field(default_factory=dict)  # each host's rollback target
     ran: tuple[str, ...] = ()  # migrations since then, which a rollback does not revert
     after: tuple[str, ...] = ()  # command that runs once, when all hosts have the release
     skipped: tuple[str, ...] = ()  # with --skip
     command_line: CommandLine = WITHOUT_APP
+    keeps_release: bool = False  # only the settings change
 
     @property
     def hosts(self) -> tuple[str, ...]:
-        return tuple(host for batch in self.batches for host in batch.hosts)
+        return tuple(dict.fromkeys(host for batch in self.batches for host in batch.hosts))
 
     @property
     def migrate_on(self) -> str:
@@ -65,19 +63,26 @@ class DeployPlan:
 
     @property
     def steps(self) -> int:
+        """Each wave starts, flips its batches, and stops the old release. The result is verified once."""
         once = bool(self.to_stage) + bool(self.migrate) + bool(self.after)
-        return once + len(self.hosts) + len(self.beats) + 1
+        return once + sum(len(wave) + 2 for wave in self.waves) + 1
 
     @property
-    def nothing_to_do(self) -> bool:
-        return not self.hosts and not self.beats
+    def is_first(self) -> bool:
+        return not any(self.before.values())
 
-    def rollback_target(self, node: AppNode) -> Target | None:
-        """Returns the host's rollback target, or None if it is gone or the host does not change."""
-        release = self.before.get(node.host)
-        if release != self.target.id:
-            return node.kept(release)
-        return replace(self.target, reverts_settings=True) if node.changed_settings else None
+    def fallback(self, host: str) -> str | None:
+        """Returns the release that the host returns to if the deploy fails, or None if it has none."""
+        release = self.before.get(host)
+        return release if release in self.nodes[host].sha256 else None
+
+
+def parts_of(wave: Wave) -> dict[str, list[str]]:
+    parts: dict[str, list[str]] = {}
+    for batch in wave:
+        for host in batch.hosts:
+            parts.setdefault(host, []).append(batch.part)
+    return parts
 
 
 def sizes(total: int, spec: str) -> list[int]:
@@ -98,14 +103,11 @@ def make_plan(
     operation: str,
     target: Target,
     nodes: Mapping[str, AppNode],
-    pools: Sequence[ServerPool],
-    balancers: Balancers,
     *,
     batches: str = "100%",
-    at_once: str = "25%",
+    at_once: str = "100%",
     migrate: Sequence[str] = (),
-    held: frozenset[Mark] = frozenset(),
-    own: frozenset[Mark] = frozenset(),
+    held: Collection[str] = (),
     lost: Mapping[str, str] | None = None,
     before: Mapping[str, str | None] | None = None,
     ran: Sequence[str] = (),
@@ -113,56 +115,38 @@ def make_plan(
     owes_after: bool = False,
     skipped: Sequence[str] = (),
 ) -> DeployPlan:
-    """`held`: operators' drains. `own`: drains of the interrupted operation that this one continues.
-    `owes_after`: an earlier deploy of this release did not finish `after`."""
-    held_hosts = frozenset(host for host, _ in held)
-    marked = frozenset(host for host, _ in own) - held_hosts
+    """`at_once`: the share of a tier that may run both releases. `held`: drained servers. `owes_after`: an
+    earlier deploy of this release did not finish `after`."""
 
     def is_done(node: AppNode) -> bool:
-        is_current = (
-            node.consistent and node.current == target.id and node.sha256.get(target.id) == target.sha256
-        )
-        return is_current and node.host not in marked and not node.changed_settings
+        is_current = node.current == target.id and node.sha256.get(target.id) == target.sha256
+        return is_current and node.consistent and not node.changed_settings
 
-    todo = [node for node in nodes.values() if not is_done(node)]
-    # Servers that an interrupted operation left drained go first, because their pools need them. Those that
-    # an operator drained go last: they get no requests, so they are useless as a canary.
-    todo.sort(key=lambda node: (node.host in held_hosts, node.host not in marked))
-    servers = [node.host for node in todo if node.has_pools]
-    workers = [node.host for node in todo if not node.has_pools]
-
-    def are_empty(hosts: Sequence[str]) -> bool:
-        """Whether none has a release. Such hosts serve no users yet, so they need no canary or batches."""
-        return all(nodes[host].current is None for host in hosts)
-
-    all_servers = [node for node in nodes.values() if node.has_pools]
-    if are_empty(servers):
-        server_batches = _server_batches(servers, all_servers, "100%", "100%")
-    else:
-        spare = spare_servers(pools, balancers)
-        server_batches = [
-            _limited(batch, spare) for batch in _server_batches(servers, all_servers, batches, at_once)
-        ]
-    workers_at_once = share(len(workers), "100%" if are_empty(workers) else at_once)
-    worker_batches = [Batch("workers", tuple(workers), workers_at_once, False)] if workers else []
+    # Drained servers go last: they get no requests, so they are useless as a canary.
+    todo = sorted((node for node in nodes.values() if not is_done(node)), key=lambda node: node.host in held)
+    if not any(node.current for node in todo):  # they serve no users yet
+        batches = at_once = "100%"
+    servers = _server_batches([node.host for node in todo if node.has_pools], batches)
+    workers = tuple(node.host for node in todo if node.has_queues)
+    tiers = [
+        ([Batch("workers", workers, False)] if workers else [], sum(n.has_queues for n in nodes.values())),
+        (servers, sum(node.has_pools for node in nodes.values())),
+    ]
     # Workers must know every task that a server may send: they get a new release first, and lose it last.
-    order = (
-        [*server_batches, *worker_batches] if operation == ROLLBACK else [*worker_batches, *server_batches]
-    )
-    up = [(pool, serving(pool, balancers)) for pool in pools]
+    if operation == ROLLBACK:
+        tiers.reverse()
+    ordered = tuple(batch for tier, _ in tiers for batch in tier)
+    waves = [wave for tier, total in tiers for wave in _waves(tier, share(total, at_once))]
     changes = any((node.missed or node.current) != target.id for node in nodes.values())
     return DeployPlan(
         operation=operation,
         target=target,
         nodes=nodes,
-        batches=tuple(order),
+        batches=ordered,
+        waves=(ordered,) if ordered and at_once == "100%" else tuple(waves),
         to_stage=tuple(host for host, node in nodes.items() if node.sha256.get(target.id) != target.sha256),
         migrate=tuple(migrate) if changes else (),
-        beats=tuple(node.host for node in todo if node.later),
-        held=held_hosts & frozenset(nodes),
-        marked=marked & frozenset(nodes),
-        own=own,
-        swapped=frozenset(host for host in servers if not (balancers and enough_without(host, up))),
+        held=frozenset(held) & frozenset(nodes),
         lost=dict(lost or {}),
         # `before` comes from the ledger of the interrupted operation, which has already switched some hosts.
         before={host: node.missed or node.current for host, node in nodes.items()} | dict(before or {}),
@@ -172,115 +156,21 @@ def make_plan(
     )
 
 
-def _server_batches(
-    todo: Sequence[str], all_nodes: Sequence[AppNode], spec: str, at_once: str
-) -> list[Batch]:
-    limit = share(len(all_nodes), at_once)
+def _server_batches(hosts: Sequence[str], spec: str) -> list[Batch]:
     batches, start = [], 0
-    counts = sizes(len(todo), spec)
+    counts = sizes(len(hosts), spec)
     for number, count in enumerate(counts, 1):
-        name = "canary" if number == 1 and len(counts) > 1 else f"batch {number}"
-        batches.append(Batch(name, tuple(todo[start : start + count]), min(limit, count), True))
+        name = "servers" if len(counts) == 1 else "canary" if number == 1 else f"batch {number}"
+        batches.append(Batch(name, tuple(hosts[start : start + count]), True))
         start += count
     return batches
 
 
-def _limited(batch: Batch, limit: int) -> Batch:
-    return Batch(batch.name, batch.hosts, max(1, min(batch.at_once, limit)), batch.pools)
-
-
-# --- for the screen -----------------------------------------------------------------------------------------
-
-
-def lines(
-    plan: DeployPlan,
-    pools: Sequence[ServerPool],
-    queues: Mapping[str, int],
-    *,
-    max_failed: int,
-    on_failure: str,
-    bake: int,
-    migrations: Sequence[str] = (),
-    bake_ends_early: bool = False,
-) -> list[str]:
-    """Returns the plan as it is shown before anything changes."""
-    target = plan.target
-    heading = "Roll back to" if plan.operation == ROLLBACK else "Deploy"
-    shown = [f"{heading} {target.id}" + (f" ({target.description})" if target.description else "")]
-    by_release: dict[str, list[str]] = {}
-    for node in plan.nodes.values():
-        by_release.setdefault(
-            node.current or ("a stale release" if node.missed else "no release"), []
-        ).append(node.host)
-    shown += [f"  current: {release} on {listed(hosts)}" for release, hosts in by_release.items()]
-    if changed := sorted({name for node in plan.nodes.values() for name in node.changed_settings}):
-        shown.append(f"  changed settings: {', '.join(changed)}")
-    if plan.to_stage:
-        shown.append(f"  upload to {listed(plan.to_stage)}")
-    if plan.migrate:
-        shown.append(f"  migrate on {plan.migrate_on}, before any host switches: {' '.join(plan.migrate)}")
-        shown += migrations
-    if plan.ran and plan.operation == ROLLBACK:
-        shown += ["  only the code is rolled back; these later migrations stay applied:"]
-        shown += [f"    {line}" for line in plan.ran]
-    for batch in plan.batches:
-        at_once = f", {batch.at_once} at a time" if batch.at_once > 1 else ""
-        shown.append(f"  {batch.name}: {listed(batch.hosts)}{at_once}")
-        shown += [f"    {host}: {note}" for host in batch.hosts if (note := _exception(plan, host))]
-    if plan.beats:
-        shown.append(f"  last: {plan.nodes[plan.beats[0]].last} on {listed(plan.beats)}")
-    if plan.after:
-        shown.append(f"  then run on {plan.after_on}: {' '.join(plan.after)}")
-        shown.append("    a failure of this command rolls nothing back")
-    if any(batch.pools for batch in plan.batches) and any(plan.nodes[host].current for host in plan.hosts):
-        shown += [
-            f"  pool {pool.name}: sessions have up to {pool.drain_seconds} s to finish"
-            for pool in pools
-            if pool.ends_with_release
-        ]
-    if any(plan.nodes[host].has_queues for host in plan.hosts):
-        shown += [
-            f"  queue {name}: tasks have up to {seconds} s to finish" for name, seconds in queues.items()
-        ]
-    shown += [f"  SKIPPED {host}: unreachable ({reason})" for host, reason in plan.lost.items()]
-    shown += [f"  SKIPPED {host}: it catches up when it reaches the others" for host in plan.skipped]
-    if plan.operation == DEPLOY:
-        seconds = f"up to {bake}" if bake_ends_early else bake
-        shown.append(f"  bake: watch each batch for {seconds} s" if bake else "  bake: none")
-        shown.append(f"  If {_too_many_fail(max_failed)}, {_ON_FAILURE[on_failure]}")
-        rollback_targets: dict[str, list[str]] = {}
-        for host, node in plan.nodes.items():
-            if (release := plan.before[host]) and release not in (node.current, node.missed):
-                rollback_targets.setdefault(release, []).append(host)
-        shown += [
-            f"  {listed(hosts)} would roll back to {release}, the release before the interrupted deploy."
-            for release, hosts in rollback_targets.items()
-        ]
-    return shown
-
-
-_ON_FAILURE = {
-    "rollback": "all hosts roll back. Migrations are not reverted.",
-    "hold": "the deploy stops. Switched hosts keep the new release.",
-}
-
-
-def _too_many_fail(max_failed: int) -> str:
-    if not max_failed:
-        return "any host fails"
-    return f"more than {plural(max_failed, 'host')} {'fails' if max_failed == 1 else 'fail'}"
-
-
-def _exception(plan: DeployPlan, host: str) -> str:
-    """Returns how this host's switch differs from the others', or ""."""
-    if host in plan.held:
-        return "drained by an operator; switches, but stays drained"
-    if plan.nodes[host].missed:
-        return "out of service since it missed a deploy; returns with this release"
-    if host in plan.marked:
-        return "left drained by an interrupted operation; returns to service"
-    if host in plan.swapped and plan.nodes[host].has_pools and plan.nodes[host].current:
-        return "too few other servers are up to drain it; the new release starts beside the old one"
-    if plan.nodes[host].workers_drained:
-        return "its workers are drained and stay stopped"
-    return ""
+def _waves(batches: Sequence[Batch], limit: int) -> list[Wave]:
+    hosts = [host for batch in batches for host in batch.hosts]
+    waves = []
+    for start in range(0, len(hosts), limit):
+        members = set(hosts[start : start + limit])
+        pieces = (replace(batch, hosts=tuple(filter(members.__contains__, batch.hosts))) for batch in batches)
+        waves.append(tuple(piece for piece in pieces if piece.hosts))
+    return waves

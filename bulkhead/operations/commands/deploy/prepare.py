@@ -12,18 +12,21 @@ from bulkhead.cluster import history
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.ssh_settings import ssh_command
+from bulkhead.config.command_line import CommandLine
 from bulkhead.config.description.application import Application
 from bulkhead.config.description.own_settings import Settings as OwnSettings
-from bulkhead.config.description.own_settings import converged_fields, differing
+from bulkhead.config.description.own_settings import converged_fields, differing, with_values
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
-from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.errors import NoReleaseError, RefusedError, SettingsError
 from bulkhead.node.application.service_environment import digests
 from bulkhead.operations.commands.deploy import environment, left_out, migrations, resume
-from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, lines, make_plan
+from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, make_plan
+from bulkhead.operations.commands.deploy.plan_text import lines
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.settings import Settings, settings_of
 from bulkhead.operations.releases.build.run import find_or_build
+from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.manifest import Release
 from bulkhead.operations.releases.store.local import RELEASE_ID, manifest_of, require_stored, stored
 from bulkhead.operations.releases.store.shared import fetch
@@ -46,16 +49,15 @@ class Preparation:
     resumed: bool
     from_work_tree: bool  # the release was built from the current source
     unfinished: history.Left | None  # the interrupted operation that this one follows
-    marker: left_out.Marker | None = None
+    marker: left_out.Marker
+    known: KnownWarnings
 
     @property
     def nothing_to_do(self) -> bool:
         """An interrupted operation must be verified and closed, even if all of its hosts are switched."""
         last, plan = self.unfinished, self.plan
-        closes = last is not None and (
-            plan.operation == ROLLBACK or last.release == plan.target.id or bool(plan.own)
-        )
-        return plan.nothing_to_do and not (self.facts.lost or plan.skipped or closes)
+        closes = last is not None and (plan.operation == ROLLBACK or last.release == plan.target.id)
+        return not (plan.hosts or self.facts.lost or plan.skipped or closes)
 
     def require_sound(self) -> None:
         """Raises RefusedError if a precondition of the operation fails."""
@@ -66,7 +68,6 @@ class Preparation:
             max_failed=self.settings.max_failed,
             has_balancers=self.cluster.has_balancers,
             repairs=self.plan.operation == ROLLBACK or self.resumed,
-            marked=frozenset(host for host, _ in self.plan.own),
             application=self.application.name,
             suffix=self.application.suffix,
             command_line=self.inventory.command_line,
@@ -93,13 +94,10 @@ class Preparation:
         queues = {name: queue.drain_deadline_seconds for name, queue in self.application.queues.items()}
         shown += lines(
             self.plan,
+            self.settings,
             self.cluster.pools,
             queues,
-            max_failed=self.settings.max_failed,
-            on_failure=self.settings.on_failure,
-            bake=self.settings.bake_seconds,
-            bake_ends_early=self.settings.bake_ends_early,
-            migrations=migrations.added(
+            migrations.added(
                 self.inventory,
                 connections,
                 self.application,
@@ -108,10 +106,10 @@ class Preparation:
                 ask_django=self.cluster.pending_migrations,
             ),
         )
-        if self.plan.nothing_to_do:
+        if not self.plan.hosts:
             shown.append("  all hosts are already switched; only the external check and the cleanup remain")
         return shown + [
-            f"  {name} is unreachable ({reason}); it copies its peers' drains when it starts"
+            f"  the load balancer {name} is unreachable ({reason})"
             for name, reason in self.facts.silent.items()
             if name not in self.plan.lost
         ]
@@ -128,7 +126,6 @@ class Preparation:
             "batches": [list(batch.hosts) for batch in plan.batches],
             "skipped": list(plan.skipped),
             "held": sorted(plan.held),
-            "marked": sorted(plan.own),
             "options": {name: value for name, value in self.options.items() if value is not None},
             "migrated": bool(last and last.migrated and last.release == plan.target.id),
             "finished": bool(last and last.finished and last.release == plan.target.id),
@@ -147,7 +144,6 @@ def prepare(
     """Builds the release if necessary. Raises an Error if the operation cannot start."""
     application = inventory.checked_application()
     skipped = left_out.parse(inventory, request.skip)
-    balancers = inventory.hosts("load_balancers")
     # First, to report an unreachable host before a build, which takes minutes.
     with ThreadPoolExecutor(1) as background:
         servers, workers = facts.application_hosts(inventory, application)
@@ -165,8 +161,12 @@ def prepare(
             raise
         say(f"WARNING: the hosts keep their current secrets. {error.message}")
         all_settings = {host.name: {"secrets": {}} for host in (*servers, *workers)}
+    if request.values:
+        all_settings = {host: with_values(own, request.values) for host, own in all_settings.items()}
     last = history.left_by(operations)
-    options = dict(request.options or {})
+    known = KnownWarnings(operations, inventory.command_line)
+    nodes = {host: node.settled() for host, node in cluster_facts.nodes.items()}
+    options = dict(request.options or {}) | ({"no_migrate": True} if request.keeps_release else {})
     operation = request.operation
     if request.resume:
         last = resume.to_resume(last, inventory.command_line)
@@ -182,8 +182,10 @@ def prepare(
         settings = replace(settings, bake_seconds=0)
     if request.release and RELEASE_ID.fullmatch(request.release):
         fetch(inventory, request.release)
-    if operation == DEPLOY and not request.resume:
-        release: Release | None = (
+    if request.keeps_release:
+        target, release = _existing(inventory, _live_release(nodes, inventory.command_line), cluster_facts)
+    elif operation == DEPLOY and not request.resume:
+        release = (
             require_stored(store_of(inventory), request.release)
             if request.release
             else find_or_build(
@@ -200,7 +202,6 @@ def prepare(
             wanted or resume.release_before(operations, previous, inventory.command_line),
             cluster_facts,
         )
-    held, own = resume.drained_by(last, cluster_facts.drained)
     migrated = request.resume and unfinished is not None and unfinished.migrated
     after, owed = resume.last_command(last, operation, target.id, application.after)
     if options.get("no_migrate"):
@@ -217,18 +218,15 @@ def prepare(
     cluster = RealDeployCluster(
         inventory, connections, actions, application, release, own_settings, have_packages
     )
-    cluster.skipped_balancers = [host for host in balancers if host not in inventory.hosts("load_balancers")]
+    cluster.known = known
     plan = make_plan(
         operation,
         target,
-        {host: _with_changes(node, own_settings.get(host, {})) for host, node in cluster_facts.nodes.items()},
-        cluster.pools,
-        cluster_facts.balancers,
+        {host: _with_changes(node, own_settings.get(host, {})) for host, node in nodes.items()},
         batches=settings.batches if operation == DEPLOY else "100%",
-        at_once=settings.at_once,
+        at_once=_at_once(inventory, settings),
         migrate=() if operation == ROLLBACK or migrated else (application.migrate or ()),
-        held=held,
-        own=own,
+        held={host for host, _ in cluster_facts.drained},
         lost=cluster_facts.lost,
         before=resume.inherited(last, operation, target.id),
         ran=resume.ran_since(operations, target.id if operation == ROLLBACK else None),
@@ -241,14 +239,35 @@ def prepare(
         application=application,
         cluster=cluster,
         facts=cluster_facts,
-        plan=replace(plan, command_line=inventory.command_line),
+        plan=replace(plan, command_line=inventory.command_line, keeps_release=request.keeps_release),
         settings=settings,
         options=options,
         resumed=request.resume,
         from_work_tree=not request.release and not request.resume,
         unfinished=unfinished,
         marker=left_out.Marker(inventory, connections, actions, plan, all_settings),
+        known=known,
     )
+
+
+def _live_release(nodes: Mapping[str, AppNode], command_line: CommandLine) -> str:
+    releases = {release for node in nodes.values() if (release := node.missed or node.current)}
+    if not releases:
+        raise NoReleaseError("No release is deployed yet.", hint=f"Run: {command_line('deploy')}")
+    if len(releases) > 1:
+        raise RefusedError(
+            f"The hosts run different releases: {listed(sorted(releases))}.",
+            hint=f"Finish the deploy first: {command_line('deploy', '--resume')}, "
+            f"or {command_line('rollback')}",
+        )
+    return releases.pop()
+
+
+def _at_once(inventory: Inventory, settings: Settings) -> str:
+    """Every host has memory for two releases, and the cluster's database has connections for two on every
+    host (config/shape.py). The limit of another database is unknown."""
+    is_ours = inventory.hosts("databases") and inventory.application_name not in inventory.with_own_database
+    return "100%" if is_ours else settings.at_once
 
 
 def _with_source(inventory: Inventory, directory: str | None) -> Inventory:

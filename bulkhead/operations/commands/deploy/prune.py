@@ -3,14 +3,12 @@ is current or previous on any host."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 from bulkhead.cluster import ledger
-from bulkhead.errors import FATAL, Error
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan
 from bulkhead.operations.releases.store.local import newest_only
-from bulkhead.operations.tiers.application.cluster import DeployCluster
 from bulkhead.terminal.text import plural
 
 TIMELINES = "timelines"
@@ -24,19 +22,12 @@ def spared(plan: DeployPlan) -> list[str]:
     return sorted(release for release in releases if release)
 
 
-def after(cluster: DeployCluster, plan: DeployPlan, keep: int, say: Callable[[str], None]) -> None:
-    """Prunes every host, including those that an interrupted run switched. The deploy has already succeeded,
-    so a failure is only reported."""
-    results = cluster.prune(list(plan.nodes), keep, spared(plan))
-    for result in results.values():
-        if isinstance(result, FATAL):
-            raise result
-    for host, result in results.items():
-        if isinstance(result, Error):
-            say(f"Could not remove old releases: {result.message}")
-            continue
-        for line in result.strip().splitlines():
-            say(f"{host}: {line}")
+def report(outputs: Mapping[str, str], say: Callable[[str], None]) -> None:
+    """Shows what the hosts have removed, or could not, from the output of `release finish`."""
+    for host, output in outputs.items():
+        for line in output.splitlines():
+            if line.startswith(("removed ", "could not remove ")):
+                say(f"{host}: {line}")
 
 
 def here(store: Path, spare: Collection[str], keep: int, say: Callable[[str], None]) -> None:

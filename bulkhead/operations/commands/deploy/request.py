@@ -19,4 +19,5 @@ class DeployRequest:
     skip: str | None = None  # hosts, comma-separated
     ref: str | None = None  # of the source, instead of the description's
     source: str | None = None  # a directory, instead of the description's
+    values: Mapping[str, str | None] | None = None  # settings instead of the project's; None removes one
     keeps_release: bool = False  # only the settings change; nothing is built or migrated

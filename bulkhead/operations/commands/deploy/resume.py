@@ -1,17 +1,15 @@
-"""Reads from the ledger what the last deploy or rollback left: its release, the hosts' previous releases, and
-the servers that are still drained."""
+"""Reads from the ledger what the last deploy or rollback left: its release, and the hosts' previous ones."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from bulkhead.cluster.history import SERVED, Entry, Left, left_by
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.errors import RefusedError
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK
 from bulkhead.operations.releases.migrations import in_entry
-from bulkhead.operations.tiers.app_servers.pools import Mark
 
 
 def inherited(left: Left | None, operation: str, release: str) -> Mapping[str, str | None] | None:
@@ -54,13 +52,6 @@ def unfinished(operations: Sequence[Sequence[Entry]]) -> set[str]:
             release = str(entries[0].get("release", ""))
             completed[release] = completed.get(release, False) or entries[-1].get("result") in SERVED
     return {release for release, served in completed.items() if not served}
-
-
-def drained_by(left: Left | None, drained: Collection[Mark]) -> tuple[frozenset[Mark], frozenset[Mark]]:
-    """Splits the current drains into operators' and the last operation's. Only an interrupted operation
-    leaves any; a drain that is not in its ledger entries is an operator's."""
-    own = left.made if left is not None and left.open else frozenset()
-    return frozenset(drained) - own, frozenset(drained) & own
 
 
 def to_resume(left: Left | None, command_line: CommandLine = WITHOUT_APP) -> Left:
@@ -112,6 +103,8 @@ def release_before(
             f"The last operation was already a rollback: to {last.release}, by {last.by} at {last.at}.",
             hint=_pick_release(command_line),
         )
+    if unfinished_last and last is not None and set(last.before.values()) == {last.release}:
+        return last.release  # it changed only the settings
     before = list(last.before.values()) if last is not None and last.before else list(previous)
     excluded = unfinished(operations) | ({last.release} if last is not None else set())
     candidates = Counter(release for release in before if release and release not in excluded)

@@ -37,8 +37,8 @@ BEFORE = "previous release"
 # The state of a host after an event, and its CSS class.
 STATES = {
     BEFORE: "idle",
-    "drained": "drained",
-    "switching": "switching",
+    "starting": "starting",
+    "standby": "standby",
     "switched": "switched",
     "back": "back",
     "failed": "failed",
@@ -47,10 +47,10 @@ STATES = {
 OTHER = "other"
 
 STYLE = """
-.idle { fill: #dbe1e8 } .drained { fill: #f2b134 } .switching { fill: #3b82f6 } .switched { fill: #8fbcf7 }
+.idle { fill: #dbe1e8 } .starting { fill: #f2b134 } .standby { fill: #8fbcf7 } .switched { fill: #3b82f6 }
 .back { fill: #35a56b } .failed { fill: #d93a3a } .rolled { fill: #9966cc } .other { fill: #94a3b8 }
 @media (prefers-color-scheme: dark) {
-.idle { fill: #333d4b } .drained { fill: #c98a14 } .switched { fill: #2c5591 } .back { fill: #2c8a59 }
+.idle { fill: #333d4b } .starting { fill: #c98a14 } .standby { fill: #2c5591 } .back { fill: #2c8a59 }
 }
 """.strip()
 
@@ -61,7 +61,7 @@ class Event:
 
     at: float  # unix seconds
     host: str
-    state: str  # drained, switching, switched, back, failed, rolled back
+    state: str  # one of STATES
 
 
 def svg(title: str, events: Sequence[Event], traffic: Sequence[Second], started: float, ended: float) -> str:

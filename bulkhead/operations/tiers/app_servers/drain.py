@@ -7,6 +7,7 @@ import re
 import threading
 import time
 from collections.abc import Callable, Sequence
+from itertools import product
 from typing import Protocol
 
 from bulkhead.cluster.connections import Connections
@@ -15,7 +16,7 @@ from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.description.application import Application
-from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FATAL, Error, HostError
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.stop import StoppedError
@@ -35,6 +36,7 @@ IDLE_MILLISECONDS = 2000
 SHARED_SECONDS = 1.0
 UP_SECONDS = 60.0
 POLL_SECONDS = 0.5
+NO_BALANCER = "no load balancer responds"
 
 
 class Pools(Protocol):
@@ -61,8 +63,6 @@ class RealPools(Remote):
         super().__init__(inventory, connections, actions)
         self.pools = pools_of(application) if application else all_pools(inventory)
         self.has_balancers = bool(inventory.hosts("load_balancers"))
-        # They get the marks, but their statistics are ignored.
-        self.skipped_balancers: Sequence[Host] = ()
         self._statistics_lock = threading.Lock()
         self._balancers: Balancers = {}
         self._fresh_until = 0.0  # time.monotonic()
@@ -72,7 +72,7 @@ class RealPools(Remote):
         copies the marks when it starts. One that only the controller cannot reach keeps its old marks."""
         names = [f"{pool.backend}/{host}" for pool in pools]
         results = self._connections.map_hosts(
-            [*self._inventory.hosts("load_balancers"), *self.skipped_balancers],
+            self._inventory.hosts("load_balancers"),
             lambda lb: MARKS.run(self._actions, lb, mark, *names, seconds=MARK_TIMEOUT_SECONDS),
         )
         # The next drain must see the state after this mark.
@@ -144,22 +144,34 @@ def wait_for_sessions(
 def wait_for_state(
     cluster: Pools, host: str, state: str, condition: Callable[[Server], bool], pools: Sequence[ServerPool]
 ) -> None:
-    """Waits until `condition` holds on every load balancer. Health checks continue on a drained server."""
+    if reason := wait_for_states(cluster, [host], state, condition, pools).get(host):
+        raise HostError(host, reason)
 
-    def problems() -> list[str]:
+
+def wait_for_states(
+    cluster: Pools,
+    hosts: Sequence[str],
+    state: str,
+    condition: Callable[[Server], bool],
+    pools: Sequence[ServerPool],
+) -> dict[str, str]:
+    """Waits until `condition` holds on every load balancer, and returns the reason for each host where it
+    does not. Health checks continue on a drained server."""
+
+    def problems() -> dict[str, list[str]]:
         balancers = cluster.balancers()
-        if not balancers:
-            return ["no load balancer responds"]
-        return [
-            f"{lb} reports {server.state} ({server.check}) in pool {pool.name}"
-            for lb, statistics in balancers.items()
-            for pool in pools
-            if (server := statistics.backend(pool.backend).get(host)) is not None and not condition(server)
-        ]
+        by_host: dict[str, list[str]] = {} if balancers else {host: [NO_BALANCER] for host in hosts}
+        for (lb, statistics), pool, host in product(balancers.items(), pools, hosts):
+            if (server := statistics.backend(pool.backend).get(host)) is not None and not condition(server):
+                report = f"{lb} reports {server.state} ({server.check}) in pool {pool.name}"
+                by_host.setdefault(host, []).append(report)
+        return by_host
 
     remaining = poll_until(problems, operator.not_, seconds=UP_SECONDS, poll_seconds=POLL_SECONDS)
-    if remaining:
-        raise HostError(host, f"it was not {state} within {UP_SECONDS:g} s: {'; '.join(remaining)}")
+    return {
+        host: f"it was not {state} within {UP_SECONDS:g} s: {'; '.join(reports)}"
+        for host, reports in remaining.items()
+    }
 
 
 def active_sockets(output: str) -> int:

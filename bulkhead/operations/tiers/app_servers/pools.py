@@ -34,11 +34,6 @@ class ServerPool:
         return f"pool_{self.name}"
 
     @property
-    def ends_with_release(self) -> bool:
-        """False for TCP pools: their sessions (SSH) do not depend on a release (docs/adr/0020)."""
-        return bool(self.paths)
-
-    @property
     def least_others(self) -> int:
         """How many other servers must be up before one is drained: min_healthy, but at least one."""
         return max(1, self.min_healthy)
@@ -55,20 +50,6 @@ def serving(pool: ServerPool, balancers: Balancers) -> set[str]:
         for statistics in balancers.values()
     ]
     return set.intersection(*by_balancer) if by_balancer else set()
-
-
-def may_drain(host: str, pools: Sequence[ServerPool], balancers: Balancers) -> bool:
-    """Whether enough other servers are up in each pool. If not, the host is switched without a drain."""
-    return bool(balancers) and enough_without(host, [(pool, serving(pool, balancers)) for pool in pools])
-
-
-def enough_without(host: str, up: Sequence[tuple[ServerPool, set[str]]]) -> bool:
-    return all(pool.can_spare(host, servers) for pool, servers in up)
-
-
-def spare_servers(pools: Sequence[ServerPool], balancers: Balancers) -> int:
-    """How many servers can be drained at once while every pool keeps `min_healthy`."""
-    return min((len(serving(pool, balancers)) - pool.least_others for pool in pools), default=0)
 
 
 def pools_of(application: Application) -> tuple[ServerPool, ...]:

@@ -3,57 +3,47 @@
 from __future__ import annotations
 
 import json
-import re
 import shlex
 from collections.abc import Callable, Collection, Mapping, Sequence
-from itertools import cycle, islice
 from typing import Any, Protocol
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.programs import Probe
-from bulkhead.cluster.traffic import Request, unix_now
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.description.application import Application
 from bulkhead.config.description.background import services_of
 from bulkhead.config.description.own_settings import Settings
 from bulkhead.config.inventory import Host, Inventory
-from bulkhead.errors import FATAL, Error, FailedError, HostError
-from bulkhead.node.application import health
+from bulkhead.errors import FATAL, Error, HostError
+from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.manifest import Release, Say
 from bulkhead.operations.releases.program import START_DEADLINE_SECONDS, call
-from bulkhead.operations.releases.store.local import RELEASE_ID
 from bulkhead.operations.releases.store.staging import stage
 from bulkhead.operations.tiers.app_servers.drain import (
-    MARKS,
-    Pools,
     RealPools,
+    wait_for_states,
 )
-from bulkhead.operations.tiers.app_servers.pools import ServerPool
 from bulkhead.operations.tiers.application import checks, live_settings
 from bulkhead.operations.tiers.application.facts import application_hosts
 from bulkhead.operations.tiers.application.hosts import Target
-from bulkhead.status.outside import public_name, public_names
+from bulkhead.status.outside import public_names
 
 RECEIVE_TIMEOUT_SECONDS = 300
 SLOWEST_DISK = 5_000_000  # bytes per second
 MIGRATE_DEADLINE_SECONDS = 900  # default of the role release
 MARGIN_SECONDS = 60  # what the program and systemd add to a deadline
-START_TIMEOUT_SECONDS = 60
-PROBE_TIMEOUT_SECONDS = 60
-PREFER_TIMEOUT_SECONDS = 5
-VERIFY_SECONDS = 30
-SMOKE_TEST_SECONDS = 20  # no request starts after this time
-CRASHED = 425  # from a server's queue, for a request whose process died
+LEASE_TIMEOUT_SECONDS = 10
 CHECK_SECONDS = 180  # more than the program's own limit
 
 
-class DeployCluster(Pools, Protocol):
+Results = Mapping[str, str | Error]  # each host's output
+
+
+class DeployCluster(Protocol):
     """The application hosts and load balancers that a deploy acts on. Tests use a fake."""
 
     def send(self, hosts: Sequence[str], say: Say = print) -> Mapping[str, Error | None]: ...
 
-    def configure(self, hosts: Sequence[str], release: str) -> Mapping[str, str | Error]: ...
+    def configure(self, hosts: Sequence[str], release: str) -> Results: ...
 
     def check(self, host: str, release: str, say: Callable[[str], None]) -> None: ...
 
@@ -61,21 +51,21 @@ class DeployCluster(Pools, Protocol):
 
     def after(self, host: str, release: str, command: Sequence[str]) -> str: ...
 
-    def start(self, host: str, release: str) -> None: ...
+    def start(
+        self, parts: Mapping[str, Sequence[str]], target: Target, fallbacks: Mapping[str, str | None]
+    ) -> Results: ...
 
-    def switch(
-        self, host: str, target: Target, later: Sequence[str] = (), *, drained: bool = False
-    ) -> str: ...
+    def flip(self, hosts: Sequence[str], release: str, part: str) -> Results: ...
 
-    def prefer(self, host: str, seconds: int) -> None: ...
+    def wait_in_service(self, hosts: Sequence[str]) -> Mapping[str, str]: ...
 
-    def probe(self, host: str, release: str) -> list[str]: ...
+    def stop_old(self, hosts: Sequence[str], release: str, parts: Sequence[str]) -> Results: ...
 
-    def verify_release(self, host: str, release: str) -> list[str]: ...
+    def finish(self, hosts: Sequence[str], release: str, keep: int, spare: Sequence[str]) -> Results: ...
 
-    def smoke_test(self, host: str, pool: ServerPool, count: int) -> list[Request]: ...
+    def revert(self, releases: Mapping[str, str | None], parts: Sequence[str]) -> Results: ...
 
-    def prune(self, hosts: Sequence[str], keep: int, spare: Sequence[str]) -> Mapping[str, str | Error]: ...
+    def lease(self, hosts: Sequence[str], change: str) -> Results: ...
 
 
 class RealDeployCluster(RealPools):
@@ -94,6 +84,7 @@ class RealDeployCluster(RealPools):
         self._release = release  # has the archive to send; None if every host has the release
         self._settings = settings or {}
         self._have_packages = have_packages  # hosts with those of the release
+        self.known = KnownWarnings()
         # Read here, so that an invalid setting is an error before anything is switched.
         self._switch_seconds, self._migrate_seconds = self._deadlines()
 
@@ -113,12 +104,14 @@ class RealDeployCluster(RealPools):
             say=say,
         )
 
-    def configure(self, hosts: Sequence[str], release: str) -> Mapping[str, str | Error]:
+    def configure(self, hosts: Sequence[str], release: str) -> Results:
         """Stages the settings and secrets. They take effect when the host switches."""
 
         def send(host: Host) -> str:
             settings = json.dumps(self._settings[host.name])
-            return call(self._actions, host, f"configure {release}", START_TIMEOUT_SECONDS, settings)
+            return call(
+                self._actions, host, f"configure {release}", self._switch_seconds[host.name], settings
+            )
 
         return self._connections.map_hosts([self._inventory.host(name) for name in hosts], send)
 
@@ -126,7 +119,14 @@ class RealDeployCluster(RealPools):
         """Raises RefusedError if a problem of the settings blocks the deploy."""
         live_settings.require_accepted(self._inventory, self._connections, self._inventory.host(host))
         problems = self.load_settings(host, release)["problems"]
-        checks.judge(self._application.checks, host, problems, say, command_line=self._inventory.command_line)
+        checks.judge(
+            self._application.checks,
+            host,
+            problems,
+            say,
+            known=self.known,
+            command_line=self._inventory.command_line,
+        )
 
     def pending_migrations(self, host: str, release: str) -> list[str] | None:
         """As Django reports them, for a release that the host has. None if it cannot."""
@@ -174,25 +174,61 @@ class RealDeployCluster(RealPools):
     def _call(self, host: str, arguments: str, seconds: float) -> str:
         return call(self._actions, self._inventory.host(host), arguments, seconds)
 
-    def start(self, host: str, release: str) -> None:
-        """Starts the release beside the current one. Does not wait until it is ready; `switch` does."""
-        self._call(host, f"start {release}", START_TIMEOUT_SECONDS)
+    def start(
+        self, parts: Mapping[str, Sequence[str]], target: Target, fallbacks: Mapping[str, str | None]
+    ) -> Results:
+        """Starts the release behind closed gates, and waits until it is ready."""
 
-    def switch(self, host: str, target: Target, later: Sequence[str] = (), *, drained: bool = False) -> str:
-        """`drained`: no load balancer sends requests to the host, and it has no session left."""
-        command = f"switch {target.id} --sha256 {target.sha256}"
-        command += f" --later {' '.join(later)}" if later else ""
-        command += " --drained" if drained else ""
-        command += " --revert" if target.reverts_settings else ""
-        return self._call_services(host, command)
+        def arguments(host: str) -> list[str]:
+            fallback = ["--fallback", release] if (release := fallbacks.get(host)) else []
+            return ["start", target.id, "--sha256", target.sha256, *fallback, "--only", *parts[host]]
+
+        return self._step({host: arguments(host) for host in parts})
+
+    def flip(self, hosts: Sequence[str], release: str, part: str) -> Results:
+        return self._step(dict.fromkeys(hosts, ("flip", release, "--only", part)))
+
+    def wait_in_service(self, hosts: Sequence[str]) -> Mapping[str, str]:
+        """Returns the reason for each server that some load balancer does not route to."""
+        if not (hosts and self.has_balancers):
+            return {}
+        return wait_for_states(self, hosts, "in service", lambda server: server.serving, self.pools)
+
+    def stop_old(self, hosts: Sequence[str], release: str, parts: Sequence[str]) -> Results:
+        return self._step(dict.fromkeys(hosts, ("stop-old", release, "--only", *parts)))
+
+    def finish(self, hosts: Sequence[str], release: str, keep: int, spare: Sequence[str]) -> Results:
+        """Stops the old release, and removes all but `keep` releases."""
+        return self._step(dict.fromkeys(hosts, ("finish", release, "--keep", str(keep), "--spare", *spare)))
+
+    def revert(self, releases: Mapping[str, str | None], parts: Sequence[str]) -> Results:
+        """None: the host has no release to return to."""
+        return self._step(
+            {host: ["revert", *filter(None, [releases[host]]), "--only", *parts] for host in releases}
+        )
+
+    def lease(self, hosts: Sequence[str], change: str) -> Results:
+        return self._connections.map_hosts(
+            map(self._inventory.host, hosts),
+            lambda host: self._call(host.name, f"lease {change}", LEASE_TIMEOUT_SECONDS),
+        )
+
+    def _step(self, arguments: Mapping[str, Sequence[str]]) -> Results:
+        return self._connections.map_hosts(
+            map(self._inventory.host, arguments),
+            lambda host: self._call(
+                host.name, shlex.join(arguments[host.name]), self._switch_seconds[host.name]
+            ),
+        )
+
+    def switch(self, host: str, target: Target) -> str:
+        """All steps at once, for a host that serves nobody yet."""
+        return self._call(host, f"switch {target.id} --sha256 {target.sha256}", self._switch_seconds[host])
 
     def reload(self, host: str) -> str:
-        return self._call_services(host, "reload")
-
-    def _call_services(self, host: str, command: str) -> str:
-        """For a command that may reload the services one at a time, as a switch to new settings does."""
+        """Reloads the services one at a time."""
         services = len(self.pools) + sum(map(len, services_of(self._application.model_dump()).values()))
-        return self._call(host, command, self._switch_seconds[host] * services)
+        return self._call(host, "reload", self._switch_seconds[host] * services)
 
     def _deadlines(self) -> tuple[dict[str, int], dict[str, int]]:
         """Returns two timeouts by host: for a switch, which starts the new instances and drains the old ones,
@@ -206,97 +242,8 @@ class RealDeployCluster(RealPools):
                 int(host.literal(f"{role}_start_deadline_seconds", START_DEADLINE_SECONDS))
                 for role in ("gunicorn", "celery", "processes")
             )
-            # A single process starts only after its old instance has exited.
-            start *= 2 if background["singles"] else 1
-            switch[host.name] = start + max(drains, default=0) + MARGIN_SECONDS
+            # After a change of settings, two instances stop in turn. Singles start after the old one's exit.
+            switch[host.name] = 2 * (start + max(drains, default=0)) + MARGIN_SECONDS
             deadline = host.literal("release_migrate_deadline_seconds", MIGRATE_DEADLINE_SECONDS)
             migrate[host.name] = int(deadline) + MARGIN_SECONDS
         return switch, migrate
-
-    def prefer(self, host: str, seconds: int) -> None:
-        """Steers requests to the server. A load balancer that is down or outdated only slows the watch."""
-        self._connections.map_hosts(
-            self._inventory.hosts("load_balancers"),
-            lambda lb: MARKS.of(lb.suffix).run(
-                self._actions, lb, "prefer", host, seconds, seconds=PREFER_TIMEOUT_SECONDS
-            ),
-        )
-
-    def probe(self, host: str, release: str) -> list[str]:
-        """Sends requests from a load balancer to this server only, and returns the problems in its
-        responses."""
-        return self._problems(
-            host, release, [(pool.port, path) for pool in self.pools for path in pool.paths]
-        )
-
-    def verify_release(self, host: str, release: str) -> list[str]:
-        """Like probe(), with the readiness check only. It retries, because a busy server may reject one."""
-        requests = [(pool.port, pool.paths[0]) for pool in self.pools if pool.paths]
-        return poll_until(
-            lambda: self._problems(host, release, requests),
-            lambda problems: not problems,
-            seconds=VERIFY_SECONDS,
-            poll_seconds=1,
-        )
-
-    def _problems(self, host: str, release: str, requests: Sequence[tuple[int, str]]) -> list[str]:
-        ready, name = self._application.health.ready, self._host_header(host)
-        rows = self._request(host, requests)
-        return [problem for row in rows if (problem := wrong_with(row, ready, release, name))]
-
-    def smoke_test(self, host: str, pool: ServerPool, count: int) -> list[Request]:
-        """Requests the pool's pages in turn from this server only. Sends fewer if they are slow."""
-        pages = pool.paths[1:] or pool.paths
-        requests = [(pool.port, page) for page in islice(cycle(pages), max(count, len(pages)))]
-        rows = self._request(host, requests, seconds=SMOKE_TEST_SECONDS)
-        return [
-            Request(unix_now(), "", pool.name, host, status or -1, milliseconds, status in (None, CRASHED))
-            for _port, _path, status, milliseconds, *_ in rows
-        ]
-
-    def _host_header(self, host: str) -> str:
-        address = next(iter(self._inventory.public_addresses), host)
-        return health.host_header(public_name(self._inventory, address))
-
-    def _request(self, host: str, requests: Sequence[tuple[int, str]], **options: float) -> list[list[Any]]:
-        """Returns the output of node/probes/pinned.py, from the first load balancer that responds."""
-        server, name = self._inventory.host(host), self._host_header(host)
-        arguments = {"server": host, "address": server.node_address, "host": name, "asks": requests}
-        problems: list[str] = []
-        for lb in self._inventory.hosts("load_balancers"):
-            try:
-                rows: list[list[Any]] = Probe("pinned").json(
-                    self._connections, lb, json.dumps(arguments | options), seconds=PROBE_TIMEOUT_SECONDS
-                )
-            except HostError as error:
-                problems.append(error.message)
-            else:
-                return rows
-        raise FailedError(f"No load balancer could send a probe to {host}: {'; '.join(problems)}")
-
-    def prune(self, hosts: Sequence[str], keep: int, spare: Sequence[str]) -> Mapping[str, str | Error]:
-        """Removes old releases on all hosts in parallel. Releases in use are kept."""
-        command = f"prune --keep {keep}" + (f" --spare {' '.join(spare)}" if spare else "")
-        return self._connections.map_hosts(
-            [self._inventory.host(host) for host in hosts],
-            lambda host: call(self._actions, host, command, RECEIVE_TIMEOUT_SECONDS),
-        )
-
-
-def wrong_with(row: Sequence[Any], ready: str | None, release: str, host: str = "") -> str:
-    """Returns the problem in a probe's response to a request for `host`, or ""."""
-    _port, path, status, _milliseconds, served_by, text, *more = row
-    title = re.search(r"<title>(.+?)</title>", text, re.DOTALL | re.IGNORECASE)
-    text = " ".join((title[1] if title else text).split())
-    if not isinstance(status, int):
-        return f"{path}: {text}"
-    if path == (ready or health.ANY_PAGE):
-        location = more[0] if more else None
-        problem = health.problem(status, path, host, stated=bool(ready), location=location, text=text)
-    else:
-        problem = f"{path} returned {status}: {text}" if status >= 500 else ""
-    if problem:
-        return problem
-    # An application may use this header for something else.
-    is_other_release = served_by != release and RELEASE_ID.fullmatch(served_by)
-    return f"{path} was served by release {served_by}" if is_other_release else ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
@@ -57,8 +58,10 @@ def application_hosts(inventory: Inventory, application: Application) -> tuple[l
 def gather(inventory: Inventory, connections: Connections, application: Application) -> DeployFacts:
     servers, workers = application_hosts(inventory, application)
     hosts = [*workers, *(host for host in servers if host not in workers)]
-    listings = connections.map_hosts(hosts, lambda host: listing(connections, host))
-    balancers, silent = ask_balancers(inventory, connections)
+    with ThreadPoolExecutor(1) as background:
+        asked = background.submit(ask_balancers, inventory, connections)
+        listings = connections.map_hosts(hosts, lambda host: listing(connections, host))
+    balancers, silent = asked.result()
     nodes: dict[str, AppNode] = {}
     lost: dict[str, str] = {}
     for host in hosts:
@@ -106,7 +109,7 @@ def node_of(
 ) -> AppNode:
     mark, missed = listing["mark"], (listing["behind"] or {}).get("release")
     current = None if missed else listing["current"]  # a stale release must not become a rollback target
-    drained = listing["drained"] is not None
+    drained, rollout = listing["drained"] is not None, listing["rollout"] or {}
     background = services_of(application.model_dump())
     services: dict[str, set[str]] = {
         "pools": set(application.http_pools) if has_pools else set(),
@@ -124,14 +127,14 @@ def node_of(
         current=current,
         previous=listing["previous"],
         sha256={release: record["sha256"] for release, record in listing["releases"].items() if record},
-        consistent=all(
+        consistent=not rollout
+        and all(
             set(listing.get(kind, {})) == names
             and all(is_consistent(kind, state) for state in listing.get(kind, {}).values())
             for kind, names in services.items()
         ),
         has_pools=has_pools,
         has_queues=has_queues,
-        has_beat=bool(services["beat"]),
         has_singles=bool(services["singles"]),
         workers_drained=drained,
         free_bytes=listing["free_bytes"],
@@ -142,6 +145,8 @@ def node_of(
         mark_serial=mark["serial"],
         marks_others=bool(mark["missed"]),
         missed=missed,
+        unfinished=rollout.get("release"),
+        settles_on=rollout.get("fallback") or rollout.get("release"),
         packages=frozenset(
             record["packages"] for record in listing["releases"].values() if record and record.get("packages")
         ),
@@ -166,7 +171,6 @@ def require_sound(
     max_failed: int,
     has_balancers: bool,
     repairs: bool,
-    marked: frozenset[str],
     application: str = "",
     on: Callable[[str, str], str] = "ssh {} {}".format,
     suffix: str = "",
@@ -174,8 +178,7 @@ def require_sound(
 ) -> None:
     """Raises RefusedError if a precondition of the deploy fails.
 
-    `repairs`: the operation may start on an unhealthy cluster. `marked`: hosts that an interrupted operation
-    left drained. `on`: formats a command to run on a host.
+    `repairs`: the operation may start on an unhealthy cluster. `on`: formats a command to run on a host.
     """
     _require_nodes(facts, max_failed)
     _require_space(facts, target, f"/srv/{application}", on, suffix)
@@ -183,13 +186,12 @@ def require_sound(
         return
     if not facts.balancers:
         raise RefusedError(
-            f"No load balancer responds ({listed(facts.silent)}), so no server can be drained.",
+            f"No load balancer responds ({listed(facts.silent)}), so no switch can be verified.",
             hint="Restore one first. For details, run: bulkhead status",
         )
     if repairs or all(node.current is None for node in facts.nodes.values()):
         return
-    differing = [line for line in disagreements(pools, facts.balancers) if line.split()[0] not in marked]
-    if differing:
+    if differing := disagreements(pools, facts.balancers):
         raise RefusedError(
             "The load balancers disagree about these servers:" + "".join(f"\n  {line}" for line in differing),
             hint="For the fix, run: bulkhead status",
@@ -197,7 +199,7 @@ def require_sound(
     for pool in pools:
         up = serving(pool, facts.balancers)
         # An empty pool is no reason to refuse: this deploy may repair it.
-        if up and len(up | (marked & set(facts.nodes))) < pool.min_healthy:
+        if up and len(up) < pool.min_healthy:
             out_of_service = sorted({node.host for node in facts.nodes.values() if node.has_pools} - up)
             raise RefusedError(
                 f"Pool {pool.name} needs {pool.min_healthy} servers (min_healthy), but has {len(up)}. "

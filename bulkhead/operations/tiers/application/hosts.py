@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-
-from bulkhead.config.problem import listed
+from dataclasses import dataclass, field, replace
 
 
 @dataclass(frozen=True)
@@ -19,7 +17,6 @@ class AppNode:
     consistent: bool = True  # all services run only the current release, and start it at boot
     has_pools: bool = True
     has_queues: bool = False
-    has_beat: bool = False
     workers_drained: bool = False  # an operator has stopped its background work
     free_bytes: int | None = None
     archive_free_bytes: int | None = None  # where archives arrive, if that is another file system
@@ -31,24 +28,18 @@ class AppNode:
     mark_serial: int = 0  # see node/release/marks.py
     marks_others: bool = False  # its mark names hosts that have missed a deploy
     missed: str | None = None  # the live release, until this host has caught up with it
+    unfinished: str | None = None  # the release of a switch that it has not finished
+    settles_on: str | None = None  # the release that it runs if nobody does
     reserve_bytes: int = 0  # of free_bytes, which releases must leave
 
     @property
-    def later(self) -> tuple[str, ...]:
-        """The kinds of services that switch last, once every host has the release."""
-        if self.workers_drained:
-            return ()
-        kinds = {"beat": self.has_beat, "singles": self.has_singles}
-        return tuple(kind for kind, is_present in kinds.items() if is_present)
+    def starts_late(self) -> bool:
+        """Whether a service can start only when the old release has stopped."""
+        return self.has_singles or bool(self.changed_settings)
 
-    @property
-    def last(self) -> str:
-        """These services, for messages."""
-        return listed(_LATER[kind] for kind in self.later)
-
-    def kept(self, release: str | None) -> Target | None:
-        """Returns the release as a target if the host already has it."""
-        return Target(release, self.sha256[release]) if release and release in self.sha256 else None
+    def settled(self) -> AppNode:
+        """The host as it will be when it has ended its unfinished switch, which every deploy does first."""
+        return replace(self, current=self.settles_on) if self.unfinished and not self.missed else self
 
 
 @dataclass(frozen=True)
@@ -60,7 +51,3 @@ class Target:
     bytes: int = 0
     unpacked_bytes: int = 0
     description: str = ""  # its size and date, for the screen
-    reverts_settings: bool = False  # the host already runs it, and only reverts its settings
-
-
-_LATER = {"beat": "the scheduler", "singles": "the single processes"}
