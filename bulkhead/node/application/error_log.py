@@ -22,7 +22,8 @@ from typing import Any
 JOURNAL_SOCKET = "/run/systemd/journal/socket"
 SEND_SECONDS = 1.0
 MAX_BYTES = 100_000  # a datagram holds about 200 kB
-ERROR = 3
+ERROR, DEBUG = 3, 7
+OUTCOMES = "bulkhead-tasks"  # the identifier of entries for deploys, before the application's suffix
 PRIORITIES = ((logging.CRITICAL, 2), (logging.ERROR, ERROR), (logging.WARNING, 4), (logging.INFO, 6))
 JOURNAL_HANDLERS = ("JournalHandler", "JournaldLogHandler")  # of systemd-python and cysystemd
 CELERY_LOGGER = "celery.app.trace"  # it logs a copy of an exception that cannot be pickled
@@ -59,7 +60,7 @@ def report(error: BaseException | None) -> None:
     message = f"Unhandled exception in {work.title}\n{''.join(lines).rstrip()}"
     if len(message) > MAX_BYTES // 2:
         message = f"{message[: MAX_BYTES // 8]}\n[...]\n{message[-MAX_BYTES // 8 :]}"
-    if not _send(message, ERROR, work.fields()):
+    if not send(message, ERROR, work.fields()):
         labels = " ".join(f"{name}={value}" for name, value in work.fields().items() if value)
         with contextlib.suppress(OSError):
             os.write(2, f"{message}\n{labels}\n".encode(errors="backslashreplace"))
@@ -126,8 +127,8 @@ def _send_record(handler: logging.Handler, record: logging.LogRecord, fields: di
         message = handler.format(record)
     except Exception:  # the handler's own emit() reports it
         return False
-    priority = next((priority for level, priority in PRIORITIES if record.levelno >= level), 7)
-    if not _send(message, priority, fields):
+    priority = next((priority for level, priority in PRIORITIES if record.levelno >= level), DEBUG)
+    if not send(message, priority, fields):
         return False
     work, error = current.get(), _exception_of(record)
     if work is not None and error is not None and priority <= ERROR and "Traceback" in message:
@@ -135,7 +136,7 @@ def _send_record(handler: logging.Handler, record: logging.LogRecord, fields: di
     return True
 
 
-def _send(message: str, priority: int, fields: dict[str, str]) -> bool:
+def send(message: str, priority: int, fields: dict[str, str]) -> bool:
     """Sends one entry in the journal's native protocol. Returns whether the journal accepted it."""
     entry = {"MESSAGE": message, "PRIORITY": str(priority), **fields}
     values = {name: text.encode(errors="backslashreplace") for name, text in entry.items() if text}

@@ -1,13 +1,16 @@
-"""Connects Celery's signals to the error log and the task metrics."""
+"""Connects Celery's signals to the error log, the task metrics and a deploy's verdict."""
 
 from __future__ import annotations
 
 import contextlib
+import json
+import os
 import time
 from datetime import datetime
 from typing import Any
 
 from bulkhead.node.application import error_log, task_metrics
+from bulkhead.node.instance import SUFFIX
 
 REQUEST_HEADER = "bulkhead_request_id"
 PUBLISHED_HEADER = "bulkhead_published"
@@ -46,10 +49,11 @@ def watch_tasks(queue: str) -> None:
         if error_log.current.get() is None:
             # The main process reports a task whose process was killed. Celery logs that itself.
             task_metrics.send(queue, sender.name, "failed", 0, None)
+            log_outcome(sender.name, 0, failed=True)
         elif task_id in started and not isinstance(exception, tuple(sender.throws)):
             error_log.report(exception)
 
-    def finish(task_id: str, task: Any, state: str | None = None, **_: Any) -> None:
+    def finish(task_id: str, task: Any, state: str | None = None, retval: Any = None, **_: Any) -> None:
         if (started_at := started.pop(task_id, None)) is None:
             return
         error_log.current.set(None)
@@ -58,10 +62,20 @@ def watch_tasks(queue: str) -> None:
             task_metrics.send(
                 queue, task.name, OUTCOMES[state], seconds, wait_seconds(task.request, started_at)
             )
+            error = {"FAILURE": retval, "RETRY": getattr(retval, "exc", None)}.get(state)
+            log_outcome(task.name, seconds, failed=not isinstance(error, (type(None), *task.throws)))
 
     signals.task_prerun.connect(start, weak=False)
     signals.task_failure.connect(fail, weak=False)
     signals.task_postrun.connect(finish, weak=False)
+
+
+def log_outcome(task: str, seconds: float, *, failed: bool) -> None:
+    """Writes the entry that a deploy reads (probes/outcomes.py). Celery's own depend on LOGGING."""
+    outcome = {"task": task, "release": os.environ.get("RELEASE_ID", ""), "failed": failed}
+    message = json.dumps(outcome | {"seconds": round(seconds, 3)})
+    # journald limits the rate of each priority separately, so these displace none of the application's.
+    error_log.send(message, error_log.DEBUG, {"SYSLOG_IDENTIFIER": error_log.OUTCOMES + SUFFIX})
 
 
 def wait_seconds(request: Any, started: float) -> float | None:

@@ -8,6 +8,8 @@ from typing import Any
 IDENTIFIER = "haproxy-log"
 NAMESPACE = "requests"  # of the journal
 POOL = "pool_"
+# For journalctl's --grep: a fast filter before has_failed(). It also passes HAProxy's own messages.
+FAILED = r'^[^{]|"status": ?5|"termination": ?"[SsPRIDUK]'
 
 
 def parse(message: object) -> dict[str, Any] | None:

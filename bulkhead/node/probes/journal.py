@@ -18,6 +18,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
+from bulkhead.node.application.error_log import OUTCOMES
 from bulkhead.node.load_balancers import request_log
 
 Entry = dict[str, Any]
@@ -37,7 +38,6 @@ ERROR_TEXT = re.compile(
     r"|\blevel\W{1,4}(?:error|critical|fatal|panic)\b|^Traceback \(most recent"
 )
 TRACEBACK = "Traceback (most recent call last):"
-FAILED_REQUEST = r'^[^{]|"status": ?5|"termination": ?"[SsPRIDUK]'  # a fast filter before has_failed()
 # Every command of Bulkhead logs in and uses sudo, which would be most of the output.
 LOGINS = re.compile(
     r"ssh\.service|systemd-logind\.service|session-.*\.scope|user(-runtime-dir)?[@-].*|run-user-.*"
@@ -65,6 +65,8 @@ def entry_of(record: dict[str, Any]) -> Entry:
 
     # systemd's messages about a unit belong to that unit.
     unit = (text("_SYSTEMD_UNIT") == "init.scope" and text("UNIT")) or text("_SYSTEMD_UNIT")
+    if text("SYSLOG_IDENTIFIER").startswith(OUTCOMES):
+        unit = OUTCOMES
     message, priority = text("MESSAGE"), text("PRIORITY")
     entry: Entry = {
         "at": int(record["__REALTIME_TIMESTAMP"]),
@@ -156,7 +158,7 @@ def join_tracebacks(burst: list[Entry]) -> list[Entry]:
 
 def matches(entry: Entry, query: dict[str, Any]) -> bool:
     unit, request = entry["unit"], entry.get("request")
-    if query["errors"] and not entry["error"]:
+    if unit == OUTCOMES or (query["errors"] and not entry["error"]):
         return False
     if query["request"]:
         return query["request"] in (entry["request_id"], entry["task_id"])
@@ -180,7 +182,7 @@ def journals(query: dict[str, Any]) -> list[list[str]]:
     if request := query["request"]:
         main, requests = [*grep, f"REQUEST_ID={request}", "+", f"TASK_ID={request}"], [f"--grep={request}"]
     elif query["errors"]:
-        requests = grep or [f"--grep={FAILED_REQUEST}"]
+        requests = grep or [f"--grep={request_log.FAILED}"]
     if query["units"] and not request and "kernel" not in query["units"]:
         # The first name has no wildcard, because journalctl fails if no pattern matches a unit.
         names = [request_log.IDENTIFIER if query["pool"] else "none", *query["units"]]

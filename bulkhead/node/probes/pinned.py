@@ -3,16 +3,20 @@
 The argument is JSON: {"server": name, "address": ..., "host": ..., "asks": [[port, path], ...]}. The output
 is a list of [port, path, status or null, milliseconds, the release that responded, the body, the redirect
 target or null]. With "seconds", no request starts after that time.
+
+With "pages": {URL: port} and the site's "names" instead of "asks", it follows redirects as a browser does,
+and prints {URL: [the last URL, status, problem]}.
 """
 
 import functools
 import http.client
 import json
-import socket
 import ssl
 import sys
 import time
 from typing import Any
+
+from bulkhead.node.load_balancers.browser import Browser
 
 PKI = "/etc/bulkhead/pki/"
 TIMEOUT_SECONDS = 10
@@ -29,14 +33,25 @@ def client_context() -> ssl.SSLContext:
     return context
 
 
+class Connection(http.client.HTTPConnection):
+    def __init__(self, order: dict[str, Any], port: int) -> None:
+        super().__init__(order["address"], port, timeout=TIMEOUT_SECONDS)
+        self._server, self._tls = order["server"], client_context()
+
+    def connect(self) -> None:
+        super().connect()
+        self.sock = self._tls.wrap_socket(self.sock, server_hostname=self._server)
+
+
+def visit(order: dict[str, Any], url: str, port: int) -> list[Any]:
+    page = Browser(order["names"], lambda _name: Connection(order, port), HEADERS).open(url)
+    return [page.url, page.status, page.problem]
+
+
 def ask(order: dict[str, Any], port: int, path: str) -> list[Any]:
-    context = client_context()
+    connection = Connection(order, port)
     started = time.monotonic()
-    connection = http.client.HTTPSConnection(order["server"], timeout=TIMEOUT_SECONDS, context=context)
     try:
-        raw = socket.create_connection((order["address"], port), timeout=TIMEOUT_SECONDS)
-        raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connection.sock = context.wrap_socket(raw, server_hostname=order["server"])
         connection.request("GET", path, headers={"Host": order["host"], **HEADERS})
         response = connection.getresponse()
         text = response.read(300).decode("utf-8", "replace").strip()
@@ -52,5 +67,8 @@ def ask(order: dict[str, Any], port: int, path: str) -> list[Any]:
 
 def main(_request: object) -> None:
     given = json.loads(sys.argv[1])
+    if "pages" in given:
+        print(json.dumps({url: visit(given, url, port) for url, port in given["pages"].items()}))
+        return
     deadline = time.monotonic() + given.get("seconds", float("inf"))
     print(json.dumps([ask(given, port, path) for port, path in given["asks"] if time.monotonic() < deadline]))

@@ -16,8 +16,9 @@ from bulkhead.cluster.traffic import RETRY_SECONDS, Request, Traffic, per_second
 from bulkhead.config.inventory import Host
 from bulkhead.errors import Error, HostError, UnreachableError
 from bulkhead.node.load_balancers.request_log import is_loss
-from bulkhead.node.probes import haproxy_log
+from bulkhead.node.probes import outcomes
 
+LOG = "haproxy-log"
 # As HAProxy writes it (docs/haproxy-log.md), without the fields that are unused here.
 REQUEST = {
     "event": "request",
@@ -69,7 +70,7 @@ def journal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Journal:
 
 def test_a_request_and_a_connection_become_short_lines(journal: Journal) -> None:
     called = journal(entry(1, REQUEST), entry(2, CONNECTION))
-    response = haproxy_log.read("c0", 0, 100)
+    response = outcomes.read(LOG, "c0", 0, 100)
     assert response["lines"] == [
         [1_700_000_000.25, "web", "app1", 200, 33, "--"],
         [1_700_000_000.5, "ssh", "app2", -1, 4, "SD"],
@@ -80,7 +81,7 @@ def test_a_request_and_a_connection_become_short_lines(journal: Journal) -> None
 
 def test_request_without_a_response_uses_its_total_time(journal: Journal) -> None:
     journal(entry(1, {**REQUEST, "server": "<NOSRV>", "status": 503, "milliseconds_response": -1}))
-    assert haproxy_log.read("", 0, 100)["lines"] == [[1_700_000_000.25, "web", "", 503, 5000, "--"]]
+    assert outcomes.read(LOG, "", 0, 100)["lines"] == [[1_700_000_000.25, "web", "", 503, 5000, "--"]]
 
 
 @pytest.mark.parametrize(
@@ -95,12 +96,12 @@ def test_request_without_a_response_uses_its_total_time(journal: Journal) -> Non
 )
 def test_other_log_entries_are_skipped_and_advance_the_cursor(journal: Journal, message: Any) -> None:
     journal(entry(1, message))
-    assert haproxy_log.read("", 0, 100) == {"cursor": "c1", "truncated": False, "lines": []}
+    assert outcomes.read(LOG, "", 0, 100) == {"cursor": "c1", "truncated": False, "lines": []}
 
 
 def test_long_log_is_read_in_pages(journal: Journal) -> None:
     journal(*(entry(number, REQUEST) for number in range(1, 6)), ending="exec sleep 60")
-    response = haproxy_log.read("", 0, 3)
+    response = outcomes.read(LOG, "", 0, 3)
     assert (len(response["lines"]), response["cursor"], response["truncated"]) == (3, "c3", True)
 
 
@@ -109,24 +110,39 @@ def test_reads_by_time_without_a_cursor_and_keeps_the_cursor_without_entries(
 ) -> None:
     called = journal()
     started = time.time()
-    assert haproxy_log.read("", 3600, 100)["cursor"] == ""
+    assert outcomes.read(LOG, "", 3600, 100)["cursor"] == ""
     (since,) = [line for line in called.read_text().splitlines() if line.startswith("--since=@")]
     assert started - 3600 <= float(since.removeprefix("--since=@")) <= time.time() - 3600
-    assert haproxy_log.read("c7", 3600, 100)["cursor"] == "c7"
+    assert outcomes.read(LOG, "c7", 3600, 100)["cursor"] == "c7"
 
 
-def test_initial_cursor_is_the_journals_last_entry(journal: Journal) -> None:
-    called = journal(entry(9, "anything"))
-    assert haproxy_log.read("", 0, 0)["cursor"] == "c9"
-    assert "--identifier=haproxy-log" not in called.read_text()
-    journal()
-    assert haproxy_log.read("", 0, 0)["cursor"] == ""
+def test_history_is_bounded_and_continues_at_its_newest_entry(journal: Journal) -> None:
+    called = journal(*(entry(number, REQUEST) for number in (9, 8, 7, 6)))
+    response = outcomes.read_back(LOG, 60, 0, 3)
+    assert (len(response["lines"]), response["cursor"], response["failures"]) == (3, "c9", [])
+    assert response["covered"] == response["lines"][-1][0]
+    assert "--reverse" in called.read_text()
+
+
+def test_failures_before_the_history_are_searched(journal: Journal) -> None:
+    called = journal(entry(1, {**REQUEST, "status": 500}))
+    assert len(outcomes.read_back(LOG, 60, 300, 100)["failures"]) == 1
+    assert "--grep=" in called.read_text()
+    journal(ending="exit 1")  # no match
+    assert outcomes.read_back(LOG, 60, 300, 100)["failures"] == []
+
+
+def test_malformed_outcomes_of_tasks_are_skipped(journal: Journal) -> None:
+    task = {"task": "mail", "release": "r", "failed": True, "seconds": 2}
+    called = journal(entry(1, task), entry(2, "text"), entry(3, [1]), entry(4, {**task, "seconds": "x"}))
+    assert outcomes.read("bulkhead-tasks", "", 0, 100)["lines"] == [[1_700_000_000.25, "mail", "r", True, 2]]
+    assert "--namespace" not in called.read_text()
 
 
 def test_journalctl_error_is_reported(journal: Journal) -> None:
     journal(ending="echo 'Failed to seek to cursor: Invalid argument' >&2; exit 1")
     with pytest.raises(SystemExit, match="journalctl: Failed to seek"):
-        haproxy_log.read("bad", 0, 100)
+        outcomes.read(LOG, "bad", 0, 100)
 
 
 HERE = 5000.0  # the controller's clock
@@ -200,8 +216,8 @@ def test_readings_continue_at_each_cursor_and_are_sorted_by_time(
     balancers.respond("lb2", "b3")
     traffic.read()
     assert not traffic.truncated
-    cursors = [(name, order["cursor"]) for name, order in balancers.calls]
-    assert cursors[2:] == [("lb1", "a1"), ("lb2", "b1"), ("lb1", "a2"), ("lb2", "b2")]
+    cursors = [(name, order["cursor"]) for name, order in balancers.calls[2:]]
+    assert cursors == [("lb1", "a1"), ("lb2", "b1"), ("lb1", "a2"), ("lb2", "b2")]
 
 
 def test_unreachable_load_balancer_is_retried_later_from_its_cursor(
@@ -241,7 +257,7 @@ def test_clock_skew_is_corrected(balancers: Balancers, monkeypatch: pytest.Monke
     traffic = Traffic(make_inventory(), balancers)  # type: ignore[arg-type]  # fake Connections
     traffic.start()
     # lb2's response took ten seconds, so the earlier estimate is more accurate.
-    times = iter([HERE + 1, HERE + 1, HERE + 1, HERE + 11])
+    times = iter([HERE + 1, HERE + 1, HERE + 1, HERE + 1, HERE + 11])
     monkeypatch.setattr(subject, "unix_now", lambda: next(times))
     balancers.respond("lb1", "a2", there + 0.5, clock=there + 1)
     balancers.respond("lb2", "b2", HERE + 0.5, clock=HERE + 1)

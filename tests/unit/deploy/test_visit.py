@@ -7,8 +7,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from bulkhead.config.description.checks import Checks
+from bulkhead.node.load_balancers.browser import Browser
 from bulkhead.operations.commands.deploy.judge import visit as subject
-from bulkhead.operations.commands.deploy.judge.browser import Browser
 
 
 @pytest.fixture
@@ -66,9 +66,25 @@ def test_api_without_a_front_page_is_mentioned_only_after_its_first_deploy(visit
 
 @pytest.mark.parametrize(
     ("statuses", "fails"),
-    [([200, *[500] * 4], True), ([200, 503, 200], False), ([500] * 5, False), ([200, 404], False)],
+    [
+        ([200, *[500] * 4], True),
+        ([200, 503, 200], False),
+        ([500] * 5, False),
+        ([200, 404], True),
+        ([404, 404], False),
+        ([200, 403], False),
+    ],
 )
 def test_only_a_page_that_worked_and_keeps_failing_fails_the_deploy(visit, pages, statuses, fails):
     pages["/"] = [(status, "") for status in statuses]
     visit.before()
+    assert bool(visit.after(print)) == fails
+
+
+@pytest.mark.parametrize(("waive", "fails"), [((), True), (("redirect",), False), (("page",), False)])
+def test_new_redirect_loop_fails_the_deploy_unless_waived(visit, pages, waive, fails):
+    visit._checks = Checks(waive=waive)
+    pages["/"] = (200, "")
+    visit.before()
+    pages["/"] = (302, "/")
     assert bool(visit.after(print)) == fails

@@ -7,6 +7,7 @@ from bulkhead.errors import FailedError, RefusedError
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.application import facts
 from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.probes import ServerProbes
 from bulkhead.terminal.screen import Steps
 from bulkhead.terminal.text import plural
 
@@ -25,12 +26,13 @@ def restart(operation: Operation, connections: Connections) -> None:
         if not operation.confirm("Restart?"):
             return
         cluster, steps = RealDeployCluster(inventory, connections, actions, application), Steps(len(nodes))
+        probes = ServerProbes(inventory, connections, application)
         with operation.record(hosts=list(nodes)):
             for name, node in nodes.items():
                 steps.step("restart", host=name)
                 for line in cluster.reload(name).splitlines():
                     steps.note(line, host=name)
-                if node.has_pools and (problems := cluster.verify_release(name, str(node.current))):
+                if node.has_pools and (problems := probes.verify_release(name, str(node.current))):
                     raise FailedError(
                         f"{name} is unhealthy, so no further host restarts: {'; '.join(problems)}.",
                         hint=f"See why: bulkhead logs {name} --errors",

@@ -5,14 +5,18 @@ from __future__ import annotations
 import http.client
 import ssl
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
+from operator import not_
 
+from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FailedError
 from bulkhead.node.application import health
+from bulkhead.operations.commands.deploy.judge.background import in_background
 from bulkhead.operations.commands.deploy.plan import DeployPlan
 from bulkhead.operations.releases.store.local import RELEASE_ID
 from bulkhead.status.outside import Connection, ask, client_context, operator_headers, public_name
@@ -82,6 +86,41 @@ def prove(
             time.sleep(pause)  # not cluster/waiting.py, whose pauses are all the same
     if is_anonymous and probe:
         _probe_all(sorted(servers), plan.target.id, probe)
+
+
+def check(
+    inventory: Inventory,
+    ready: str | None,
+    servers: Collection[str],
+    release: str,
+    say: Callable[[str], None],
+) -> list[str]:
+    """Returns a problem for each public address that sends no healthy response before the deadline."""
+    public = _addresses(inventory, say)
+    if not public:
+        say("Skipped the external check: the inventory has no public address.")
+        return []
+    context = client_context(inventory)
+
+    def problem(address: str) -> str:
+        try:
+            page = get(inventory, address, ready, context)
+        except (OSError, http.client.HTTPException) as error:
+            return f"{type(error).__name__}: {error}"
+        is_stale = page.server in servers and page.release != release
+        return page.problem or (f"{page.server} responded with release {page.release}" if is_stale else "")
+
+    def last_problem(address: str) -> str:
+        return poll_until(
+            partial(problem, address), not_, seconds=DEADLINE_SECONDS, poll_seconds=POLL_SECONDS
+        )
+
+    checks = {address: in_background(last_problem, address) for address in public}
+    return [
+        f"{address} failed the external check for {DEADLINE_SECONDS} s: {text}"
+        for address, check in checks.items()
+        if (text := check.result())
+    ]
 
 
 def _probe_all(servers: list[str], release: str, probe: Callable[[str, str], list[str]]) -> None:

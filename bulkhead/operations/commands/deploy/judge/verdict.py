@@ -1,8 +1,9 @@
-"""Compares the requests of switched servers with those of the rest of their pool. No I/O."""
+"""Compares the requests of switched servers with those before the deploy. No I/O."""
 
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
@@ -39,7 +40,11 @@ class Verdict:
 
 
 def judge(
-    new: Sequence[Request], rest: Sequence[Request], bounds: Bounds, spared: tuple[int, int] = (0, 0)
+    new: Sequence[Request],
+    rest: Sequence[Request],
+    bounds: Bounds,
+    spared: tuple[int, int] = (0, 0),
+    timed: Sequence[Request] | None = None,
 ) -> Verdict:
     """Judges the switched servers of one pool.
 
@@ -67,13 +72,13 @@ def judge(
             errors,
             is_suspect=bool(errors and not rest_errors),
         )
-    slow = _slower(new, rest, bounds.latency_factor)
+    slow = _slower(new, rest if timed is None else timed, bounds.latency_factor)
     if slow:
         return Verdict("worse", slow)
     if errors > bounds.error_share * total:
         # Not clearly worse than the baseline, but too many errors for a good release.
         return Verdict("inconclusive", summary, errors)
-    compared = "" if rest else "; no baseline for latency"
+    compared = "" if (rest if timed is None else timed) else "; no baseline for latency"
     return Verdict("good", f"{summary}{compared}", errors)
 
 
@@ -102,9 +107,12 @@ def tail(errors: int, requests: int, share: float) -> float:
 
 def _slower(new: Sequence[Request], rest: Sequence[Request], factor: float) -> str:
     """Describes how the switched servers exceed the latency limit, or returns ""."""
-    # Skip the first half as warm-up: each thread's first request loads code and opens connections.
-    ordered = sorted(new, key=lambda request: request.at)
-    new_times, rest_times = _times(ordered[len(ordered) // 2 :]), _times(rest)
+    # Skip each server's first half as warm-up: each thread's first request loads code and opens connections.
+    by_server: defaultdict[str, list[Request]] = defaultdict(list)
+    for request in sorted(new, key=lambda request: request.at):
+        by_server[request.server].append(request)
+    warm = [request for requests in by_server.values() for request in requests[len(requests) // 2 :]]
+    new_times, rest_times = _times(warm), _times(rest)
     for percent, name, minimum in ((50, "median", LEAST_FOR_MEDIAN), (99, "p99", LEAST_FOR_P99)):
         if min(len(new_times), len(rest_times)) < minimum:
             continue

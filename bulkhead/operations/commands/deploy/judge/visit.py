@@ -5,38 +5,69 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from http.client import OK, TOO_MANY_REQUESTS
+from http.client import NOT_FOUND, OK, TOO_MANY_REQUESTS
 
 from bulkhead.config.description.application import Application
 from bulkhead.config.description.checks import Checks
 from bulkhead.config.inventory import Inventory
 from bulkhead.node.application.health import host_header
-from bulkhead.operations.commands.deploy.judge.browser import Browser, Page, shown
+from bulkhead.node.load_balancers.browser import LOOP, Browser, Page, shown
+from bulkhead.operations.releases.known_warnings import PAGES, KnownWarnings
 from bulkhead.status.outside import Connection, client_context, operator_headers, public_names
 from bulkhead.terminal.text import plural
 
 RESPONSE_SECONDS = 10
 RETRIES, RETRY_SECONDS = 3, 1.0
-MAX_ASSETS, MAX_WARNINGS, ASSETS_AT_ONCE = 60, 10, 3
+MAX_ASSETS, ASSETS_AT_ONCE = 60, 3
 PROTECTED = (401, 403, 405, TOO_MANY_REQUESTS)  # these say nothing about a page
+
+
+Pages = Mapping[str, Page]  # by URL
+
+
+def load_patiently(load: Callable[[Sequence[str]], Pages], urls: Sequence[str]) -> Pages:
+    """Loads a page again while it has a server error, so that a moment of overload does not decide."""
+    pages = dict(load(urls))
+    for _ in range(RETRIES):
+        if failing := [url for url, page in pages.items() if page.status >= 500]:
+            time.sleep(RETRY_SECONDS)
+            pages |= load(failing)
+    return pages
+
+
+def regressions(before: Pages, after: Pages, checks: Checks) -> list[str]:
+    """Describes the pages that worked before, and are now broken."""
+    worked = {url: after[url] for url, page in before.items() if page.status == OK}
+    return [
+        f"{url} worked before, and now {page.problem or f'returns {page.status}'}"
+        for url, page in worked.items()
+        if page.status >= 500
+        or page.status == NOT_FOUND
+        or (page.problem == LOOP and not checks.waives("redirect", ""))
+        if not checks.waives("page", "")
+    ]
 
 
 class Visit:
     def __init__(self, browser: Browser, urls: Sequence[str], checks: Checks) -> None:
         self._browser, self._urls, self._checks = browser, urls, checks
-        self._before: dict[str, Page] = {}
+        self._before: Pages = {}
+        self._after: Pages | None = None
 
     def before(self) -> None:
-        self._before = {url: self._browser.open(url) for url in self._urls}
+        self._before = self._load(self._urls)
 
-    def after(self, say: Callable[[str], None]) -> list[str]:
-        """Prints the warnings. Returns the pages that worked before, and now fail every time."""
-        pages = {url: self._open_patiently(url) for url in self._urls}
-        broken = [
-            f"{url} worked before, and now returns {page.status}"
-            for url, page in pages.items()
-            if page.status >= 500 and self._worked(url) and not self._checks.waives("page", "")
-        ]
+    def failing(self, *, reload: bool) -> list[str]:
+        """Describes the pages with a server error, whether or not they worked before."""
+        if self._checks.waives("page", ""):
+            return []
+        pages = load_patiently(self._load, self._urls) if reload or self._after is None else self._after
+        return [f"{url} returns {page.status}" for url, page in pages.items() if page.status >= 500]
+
+    def after(self, say: Callable[[str], None], known: KnownWarnings | None = None) -> list[str]:
+        """Prints the warnings, and returns the regressions."""
+        pages = self._after = load_patiently(self._load, self._urls)
+        broken = regressions(self._before, pages, self._checks)
         if broken or not pages:
             return broken
         working = [page for page in pages.values() if page.status == OK]
@@ -46,34 +77,25 @@ class Visit:
         findings += [
             ("mixed_content", f"{shown(url)} lacks HTTPS") for url in assets if url.startswith("http:")
         ]
-        if warnings := [f"  {code}: {text}" for code, text in findings if not self._checks.waives(code, "")]:
-            say(f"WARNING: a browser finds {plural(len(warnings), 'problem')} (docs/checks.md#pages):")
-            for line in warnings[:MAX_WARNINGS]:
-                say(line)
-            if any(page.status >= 500 for page in pages.values()):
-                say("  See why: bulkhead logs --errors")
-        elif working:
+        warnings = [f"{code}: {text}" for code, text in findings if not self._checks.waives(code, "")]
+        heading = "WARNING: a browser finds these problems (docs/checks.md#pages):"
+        is_new = (known or KnownWarnings()).report(PAGES, warnings, say, heading=heading)
+        if is_new and any(page.status >= 500 for page in pages.values()):
+            say("  See why: bulkhead logs --errors")
+        if working and not warnings:
             say(f"  Loaded {plural(len(working), 'page')} and {plural(len(own), 'asset')} as a browser")
         return []
 
-    def _worked(self, url: str) -> bool:
-        return url in self._before and self._before[url].status == OK
+    def _load(self, urls: Sequence[str]) -> Pages:
+        return {url: self._browser.open(url) for url in urls}
 
-    def _open_patiently(self, url: str) -> Page:
-        page = self._browser.open(url)
-        for _ in range(RETRIES):
-            if page.status < 500:
-                break
-            time.sleep(RETRY_SECONDS)  # so that a moment of overload does not decide
-            page = self._browser.open(url)
-        return page
-
-    def _of_pages(self, pages: Mapping[str, Page]) -> Iterator[tuple[str, str]]:
+    def _of_pages(self, pages: Pages) -> Iterator[tuple[str, str]]:
         if not self._before and all(page.status != OK for page in pages.values()):
             yield "no_page", "NO PAGE of the site returned 200. If it has no front page, set `smoke_paths`"
         for url, page in pages.items():
-            is_absent_front_page = page.url == self._urls[0] and page.status == 404
-            is_expected = (is_absent_front_page or page.status in PROTECTED) and not self._worked(url)
+            worked = url in self._before and self._before[url].status == OK
+            is_absent_front_page = page.url == self._urls[0] and page.status == NOT_FOUND
+            is_expected = (is_absent_front_page or page.status in PROTECTED) and not worked
             if page.problem:
                 yield "redirect" if page.status else "page", f"{url} {page.problem}"
             elif page.status >= 400 and not is_expected:
@@ -108,12 +130,17 @@ def of_site(inventory: Inventory, application: Application) -> Visit:
             return connection
         raise ConnectionError
 
-    urls = [f"https://{host_header(name)}/" for name in names[:1]]
-    for pool in application.http_pools.values() if names else ():
+    urls = list(pages_of(inventory, application)) if addresses else []
+    return Visit(Browser(names, connect, operator_headers(inventory)), urls, application.checks)
+
+
+def pages_of(inventory: Inventory, application: Application) -> dict[str, int]:
+    """Returns the URLs of `/` and all `smoke_paths`, each with the port of its pool."""
+    names, pools = public_names(inventory), list(application.http_pools.values())
+    if not (names and pools):
+        return {}
+    pages = {f"https://{host_header(names[0])}/": min(pools, key=lambda pool: len(pool.routes)).port}
+    for pool in pools:
         name = next((route.host for route in pool.routes[:1] if route.host), names[0])
-        urls += [f"https://{host_header(name)}{path}" for path in pool.smoke_paths]
-    return Visit(
-        Browser(names, connect, operator_headers(inventory)),
-        list(dict.fromkeys(urls)) if addresses else [],
-        application.checks,
-    )
+        pages |= {f"https://{host_header(name)}{path}": pool.port for path in pool.smoke_paths}
+    return pages

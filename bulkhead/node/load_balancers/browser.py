@@ -11,6 +11,7 @@ from urllib.parse import quote, urljoin, urlsplit
 
 MAX_REDIRECTS = 10
 MAX_PAGE_BYTES = 2_000_000
+LOOP = "redirects in a loop"
 HEADERS = {"User-Agent": "Mozilla/5.0 (compatible; bulkhead-deploy)", "Accept": "text/html,*/*;q=0.8"}
 
 
@@ -52,7 +53,7 @@ class Browser:
                     return Page(url, status, f"redirects to {shown(url)}")
         except (OSError, ValueError, http.client.HTTPException) as error:
             return Page(url, 0, f"has no valid response ({type(error).__name__})")
-        return Page(url, status, "redirects in a loop")
+        return Page(url, status, LOOP)
 
     def _get(self, url: str) -> tuple[int, str | None, str]:
         parts = urlsplit(url)
