@@ -198,7 +198,9 @@ class Environment(Lenient):
         description="Application servers on the new release after each batch of a deploy.",
     )
     deploy_at_once: Percent = Field(
-        "25%", description="Share of the application servers that a deploy drains at a time, at least one."
+        "25%",
+        description="Share of a tier's hosts, at least one, that run two releases at a time if the database "
+        "is not the cluster's. The cluster's own has spare connections for that many even during a failover.",
     )
     deploy_max_failed: NonNegative = Field(
         0, description="Hosts that may fail during a deploy before it stops."

@@ -176,7 +176,7 @@ def database_connections(raw: Any, app_servers: int, workers: int, at_once: str)
     each parallel SSH lookup, one for each process of a queue, two for the scheduler of a worker host (its own
     and the outbox's), and one for each long-running command and timer. During a deploy, `at_once` of a tier's
     hosts run the old and the new release. When the internal address moves, all clients reconnect, and the old
-    connections count until TCP keepalive closes them.
+    connections count until TCP keepalive closes them. At other times, that reserve lets all hosts run both.
     """
     application = application_of(raw)
     node = sum(pool.workers * (pool.threads + 1) for pool in application.http_pools.values())

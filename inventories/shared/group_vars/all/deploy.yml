@@ -3,7 +3,7 @@
 
 # One server first, so that a broken release fails on only one. Then a quarter, then all.
 deploy_batches: "1,25%,100%"
-# While a quarter of the servers is drained, each of the others has a third more load.
+# With a database of unknown size, this share of the hosts runs two releases at a time.
 deploy_at_once: 25%
 # Hosts that may fail during a deploy. Independent failures are rare, so each one is worth investigating.
 deploy_max_failed: 0
