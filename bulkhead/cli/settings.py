@@ -82,6 +82,7 @@ def unset(
 
 
 set_values.variadic = unset.variadic = True
+set_values.short_flags = unset.short_flags = {"app": (), "no-restart": ()}  # -n would read as a dry run
 
 
 @operation(**ROLLOUT)

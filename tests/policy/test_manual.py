@@ -69,6 +69,8 @@ def unknown_arguments(invocation: str) -> list[str]:
         elif options()[command][name] and not equals:
             del rest[:1]
     task = namespace[command]
+    if task.variadic:
+        return unknown
     return unknown + operands[len(task.positional) + bool(task.optional_operand) :]
 
 

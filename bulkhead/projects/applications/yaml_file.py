@@ -167,7 +167,9 @@ def _text(value: str) -> str:
 
 def _as_block(entry: str) -> str:
     """Comments stay behind the key or item that they follow."""
-    ((key, node),) = yaml.compose(entry).value
+    root = yaml.compose(entry)
+    assert root is not None
+    ((key, node),) = root.value
     lines, position = [f"{key.value}:"], key.end_mark.index
 
     def add_comments(text: str) -> None:

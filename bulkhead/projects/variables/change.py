@@ -17,6 +17,7 @@ from bulkhead.errors import (
     CancelledError,
     Error,
     FailedError,
+    HeldError,
     NoReleaseError,
     PartialError,
     RolledBackError,
@@ -31,6 +32,7 @@ from bulkhead.projects.variables import edit
 from bulkhead.projects.variables.edit import Changes
 from bulkhead.projects.variables.plan import NAME
 
+_UNSAVED = "The project keeps its previous settings."
 _CONTROL = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]")
 _SECRET_NAME = re.compile(r"(\w+_)?(PASS(WORD|WD|PHRASE)?|SECRET|TOKEN|(API)?KEY|SALT)S?|\w*SECRET_KEY\w*")
 _PUBLIC_NAME = re.compile(r"PUBLIC|PUBLISHABLE|SITE_KEY")
@@ -86,11 +88,12 @@ def operate(
         deploy.operate(own, connections, replace(request, values=plan.values))
     except NoReleaseError:
         _only_save(own, changes, request, "No release is live yet. The first deploy applies it.")
-    except PartialError:
+    except PartialError as error:
         _save_live(own, changes)
+        error.hint += "\n  The change is live, and in the project. To undo it, set the previous value."
         raise
     except Error as error:
-        error.hint = "\n  ".join(filter(None, [error.hint, _unsaved(own, error)]))
+        error.hint = _unsaved(own, error)
         raise
     except KeyboardInterrupt:
         stopped = CancelledError("Stopped (Ctrl-C).")
@@ -155,10 +158,15 @@ def _save_live(own: Inventory, changes: Changes) -> None:
 
 
 def _unsaved(own: Inventory, error: Error) -> str:
-    text = "The project keeps its previous settings."
+    """The error's hint. The rollout's own advice to retry or resume would apply the project's values."""
+    if isinstance(error, RolledBackError):
+        return f"{_UNSAVED} Fix the cause, then repeat this command."
+    undo = f"To undo it on the hosts, run: {own.command_line('settings.apply')}"
+    repeat = f"{_UNSAVED} To make the change, repeat this command. {undo}"
+    if isinstance(error, CancelledError | HeldError):
+        return repeat
     if isinstance(error, UnreachableError):
-        return f"{text} To edit it without the hosts, add --no-restart."
-    if isinstance(error, RolledBackError) or not isinstance(error, FailedError | CancelledError):
-        return text
-    apply = own.command_line("settings.apply")
-    return f"{text} To finish the change, repeat this command. To undo it on the hosts, run: {apply}"
+        advice = f"{_UNSAVED} To edit it without the hosts, add --no-restart."
+    else:
+        advice = repeat if isinstance(error, FailedError) else _UNSAVED
+    return "\n  ".join(filter(None, [error.hint, advice]))
