@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import re
 import shlex
 import sys
@@ -127,7 +128,10 @@ program = Bulkhead(
 
 def main() -> None:
     outlive_readers()
+    # Most objects come from imports and live to the end. Scanning them takes a fifth of a short command.
+    gc.set_threshold(100_000)
     try:
         program.run()
     finally:
         sys.stdout.flush()
+        gc.freeze()

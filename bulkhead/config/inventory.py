@@ -1,20 +1,16 @@
 """The environment from Ansible's inventory: hosts, groups, addresses and the application.
 
-`ansible-inventory` takes about a second and does not render templates. So operations accept literal values
-only, and report a template as an error.
+Operations accept literal values only, and report a template as an error. `Inventory.evaluated` is for the few
+variables that may have templates.
 """
 
 from __future__ import annotations
 
 import ipaddress
-import json
 import os
-import subprocess
-import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -24,9 +20,9 @@ from bulkhead.config.command_line import CommandLine
 from bulkhead.config.description.defaults import beside, completed
 from bulkhead.config.description.derived_settings import has_own_database
 from bulkhead.config.footprint import Footprint
-from bulkhead.config.places import FILES, INSTALLED, ansible_environment, ansible_inventory, project
-from bulkhead.config.sources.ansible_values import first_template, in_clear, is_secret, resolved
-from bulkhead.config.sources.kept_inventory import kept
+from bulkhead.config.places import FILES, INSTALLED, ansible_inventory, project
+from bulkhead.config.sources.ansible_runtime import running
+from bulkhead.config.sources.ansible_values import first_template, is_secret, resolved
 from bulkhead.config.vault import password_hint
 from bulkhead.errors import SettingsError
 
@@ -34,9 +30,9 @@ if TYPE_CHECKING:
     from bulkhead.config.description.application import Application
     from bulkhead.config.environment import Volume
     from bulkhead.config.problem import Problem
+    from bulkhead.config.sources.ansible_inventory import AnsibleInventory
 
 DEFAULT_STORE = ".releases"
-TIMEOUT_SECONDS = 60
 LOCAL_HAPROXY = "127.0.0.1"  # the internal address of a cluster without an internal virtual one
 CLOUD = "the cloud"  # the owner of an address that no host has
 
@@ -94,6 +90,7 @@ class Inventory:
     variables: Variables = field(repr=False)  # those of the first host; contains secrets: never show it
 
     whole: Inventory | None = field(default=None, repr=False, compare=False)  # set by for_application()
+    parsed: AnsibleInventory | None = field(default=None, repr=False, compare=False)  # set by load()
 
     @property
     def cluster(self) -> Inventory:
@@ -249,11 +246,15 @@ class Inventory:
             )
         return self.everyone[name]
 
+    def evaluated(self, hosts: Sequence[str], names: Sequence[str]) -> dict[str, dict[str, Any]]:
+        """The variables of the selected application by host, with their templates evaluated."""
+        assert self.parsed is not None
+        with running():
+            return self.parsed.evaluated(hosts, names, self.footprint.scope)
+
     def checked_application(self) -> Application:
         """The application's description as a model. Raises an error that lists all problems."""
-        from bulkhead.config.description.application import (
-            parse,
-        )  # slow import, not needed by `bulkhead status`
+        from bulkhead.config.description.application import parse  # slow import, not needed by `status`
 
         application, problems = parse(self.application, nodes=self.nodes)
         if application is None or problems:
@@ -262,8 +263,8 @@ class Inventory:
 
     def nodes(self) -> frozenset[HostCapacity]:
         """The kinds of hosts that run the application."""
-        running = (*self.hosts("app_servers"), *self.hosts("workers"))
-        memory = {host.name: host.literal("node_memory_megabytes") for host in running}
+        hosts = (*self.hosts("app_servers"), *self.hosts("workers"))
+        memory = {host.name: host.literal("node_memory_megabytes") for host in hosts}
 
         def names(group: str) -> set[str]:
             return {host.name for host in self.cluster.hosts(group)}
@@ -307,20 +308,24 @@ Select = Callable[[Inventory], Inventory]
 
 def load(select: Select | None = None) -> Inventory:
     """Reads the inventory that ansible.cfg or ANSIBLE_INVENTORY names."""
-    data = in_clear(kept(_run_ansible_inventory, FILES))
-    inventory = from_data(data, sources=_shown_sources())
+    inventory = _read()
     return select(inventory) if select else inventory
 
 
 def load_environment(name: str) -> Inventory:
     """Reads another environment of the project, without changing which one the command works on."""
-    sources = ansible_inventory(name)
-    # Never cached: it has the secrets of a vault, even if the command works on a lab.
-    return from_data(in_clear(_run_ansible_inventory(sources)), sources=_shown_sources(sources))
+    return _read(ansible_inventory(name))
+
+
+def _read(sources: str = "") -> Inventory:
+    with running():
+        parsed = parse_sources(sources)
+        data = parsed.listing()
+    return replace(from_data(data, sources=_shown_sources(sources)), parsed=parsed)
 
 
 def from_data(data: Mapping[str, Any], *, sources: str) -> Inventory:
-    """The inventory from the output of `ansible-inventory --list`."""
+    """The inventory from data in the layout of `ansible-inventory --list`."""
     hostvars: Mapping[str, Variables] = data.get("_meta", {}).get("hostvars", {})
     groups = _groups(data)
     names = [name for name in groups.get("all", ()) if not is_controller(name, hostvars.get(name, {}))]
@@ -348,70 +353,27 @@ def from_data(data: Mapping[str, Any], *, sources: str) -> Inventory:
     return replace(inventory, application=completed(inventory.application, inventory.nodes))
 
 
-def _run_ansible_inventory(sources: str = "") -> Mapping[str, Any]:
-    if find_spec("ansible") is None:
-        raise SettingsError("ansible-inventory is not installed.", hint="Run `make env`.")
-    # Otherwise a missing source would look like an empty one.
-    environment = {
-        **ansible_environment(),
-        **({"ANSIBLE_INVENTORY": sources} if sources else {}),
-        "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "true",
-        "ANSIBLE_NOCOLOR": "1",
-    }
+def parse_sources(sources: str = "") -> AnsibleInventory:
+    """Reads the inventory's sources with Ansible. Call it inside `running()`."""
+    from ansible.errors import AnsibleError
+
+    from bulkhead.config.sources.ansible_inventory import AnsibleInventory
+
     try:
-        process = subprocess.run(
-            # -P: the program's siblings must not hide the standard library's modules.
-            [sys.executable, "-P", str(Path(__file__).parent / "sources/inventory_listing.py"), "--list"],
-            cwd=project(),
-            env=environment,
-            capture_output=True,
-            text=True,
-            timeout=TIMEOUT_SECONDS,
-            check=False,
-        )
-    except subprocess.TimeoutExpired:
-        raise SettingsError(
-            f"ansible-inventory did not finish within {TIMEOUT_SECONDS} s ({_shown_sources(sources)}).",
-            hint="Try `ansible-inventory --list`. A dynamic inventory or the vault may be waiting.",
-        ) from None
-    if process.returncode != 0:
-        raise _explained(process.stderr, sources)
-    try:
-        data: Mapping[str, Any] = json.loads(process.stdout)
-    except json.JSONDecodeError as error:
-        # The output may contain secrets: do not show it.
-        raise SettingsError(
-            f"The output of ansible-inventory is not JSON ({error}).",
-            hint="Try `ansible-inventory --list`.",
-        ) from None
-    return _with_hostvars(data)
+        return AnsibleInventory(sources.split(",") if sources else ())
+    except AnsibleError as error:
+        raise _explained(str(error).partition("\n")[0], sources) from None
 
 
-def _with_hostvars(data: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The usual output of `ansible-inventory --list`, from that of inventory_listing.py."""
-    if "removed" not in data.get("_meta", {}):
-        return data
-    hostvars = {}
-    variables: dict[str, Any] = {}
-    for host, removed in data["_meta"]["removed"]:
-        variables = hostvars[host] = variables | data["_meta"]["hostvars"][host]
-        for name in removed:
-            del variables[name]
-    return {**data, "_meta": {"hostvars": hostvars}}
-
-
-def _explained(stderr: str, sources: str) -> SettingsError:
-    """The error for a failed ansible-inventory, from its output."""
-    lines = [line.strip() for line in stderr.splitlines() if line.strip()]
-    errors = [line for line in lines if "ERROR" in line] or lines[-1:] or ["(no output)"]
-    message = errors[0].removeprefix("[ERROR]:").strip()
+def _explained(message: str, sources: str) -> SettingsError:
+    """The error for an inventory that Ansible cannot read, from its message."""
     if "parse inventory source" in message and ".lab" in message:
         return _no_lab()
     check_files(sources)
     if "vault" in message.lower():
         return SettingsError(f"Cannot read the inventory's secrets: {message}", hint=password_hint())
     return SettingsError(
-        f"ansible-inventory failed: {message}",
+        f"Ansible cannot read the inventory: {message}",
         hint=f"The inventory is {_shown_sources(sources)}. To use another, set ANSIBLE_INVENTORY.",
     )
 

@@ -1,19 +1,19 @@
-"""Encrypts and decrypts texts with Ansible Vault: all in one run, with one password prompt."""
+"""Encrypts and decrypts texts with Ansible Vault."""
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
-from collections.abc import Callable, Sequence
-from typing import Literal
+import contextlib
+from collections.abc import Iterator, Sequence
+from typing import Any
 
-from bulkhead.config.places import ansible_environment, project
+from bulkhead.config.places import project
+from bulkhead.config.sources.ansible_runtime import running, setting
 from bulkhead.errors import FailedError
 
-Action = Literal["encrypt", "decrypt"]
 # Git ignores it. After an interrupted `secrets.rekey`, some secrets need the password in it.
 REKEY_FILE = ".ansible/new-vault-password"
+PROMPT = ("Vault password: ",)
+NEW_PROMPT = ("New vault password: ", "Confirm new vault password: ")
 
 
 def is_vault(text: str) -> bool:
@@ -21,11 +21,27 @@ def is_vault(text: str) -> bool:
 
 
 def encrypted(texts: Sequence[str]) -> list[str]:
-    return _run("encrypt", texts)
+    if not texts:
+        return []
+    with _attempt("encrypt"):
+        from ansible.errors import AnsibleError
+        from ansible.parsing.vault import VaultLib, match_encrypt_secret
+
+        known, chosen = passwords(NEW_PROMPT), setting("DEFAULT_VAULT_ENCRYPT_IDENTITY")
+        if len(known) > 1 and not chosen:
+            raise AnsibleError("There are several passwords. Choose one with ANSIBLE_VAULT_ENCRYPT_IDENTITY.")
+        identity, password = match_encrypt_secret(known, chosen)
+        return [VaultLib().encrypt(text.encode(), password, identity).decode() for text in texts]
 
 
 def decrypted(texts: Sequence[str]) -> list[str]:
-    return _run("decrypt", texts)
+    if not texts:
+        return []
+    with _attempt("decrypt"):
+        from ansible.parsing.vault import VaultLib
+
+        vault = VaultLib(passwords(PROMPT))
+        return [vault.decrypt(text.encode()).decode() for text in texts]
 
 
 def password_hint() -> str:
@@ -34,45 +50,48 @@ def password_hint() -> str:
     return "Check the vault password: ANSIBLE_VAULT_PASSWORD_FILE is the path of its file."
 
 
-def _run(action: Action, texts: Sequence[str]) -> list[str]:
-    """Only the password's prompt and Ansible's errors reach the terminal."""
-    if not texts:
-        return []
-    process = subprocess.run(
-        [sys.executable, "-m", "bulkhead.config.vault", action],
-        input=json.dumps(texts),
-        stdout=subprocess.PIPE,
-        text=True,
-        cwd=project(),
-        env=ansible_environment(),
-        check=False,
-    )
-    if process.returncode != 0:
-        raise FailedError(
-            f"ansible-vault could not {action} the secrets. Nothing was changed.", hint=password_hint()
-        )
-    results: list[str] = json.loads(process.stdout)
-    return results
+def passwords(prompts: Sequence[str] = ()) -> list[tuple[str, Any]]:
+    """The passwords that Ansible's settings name, each with its vault ID. Without any, it asks with
+    `prompts`. Call it inside `running()`. Raises AnsibleError if none can be read."""
+    from ansible.errors import AnsibleError
+    from ansible.parsing.dataloader import DataLoader
+    from ansible.parsing.vault import PromptVaultSecret, get_file_vault_secret
 
-
-def main() -> None:
-    """`ansible-vault encrypt` or `decrypt`, for a JSON list of texts instead of a file."""
-    from ansible.cli.vault import VaultCLI
-
-    class Texts(VaultCLI):  # type: ignore[misc]  # Ansible has no types
-        def execute_encrypt(self) -> None:
-            self._convert_all(
-                lambda text: self.editor.encrypt_bytes(text, self.encrypt_secret, self.encrypt_vault_id)
+    default, file = setting("DEFAULT_VAULT_IDENTITY"), setting("DEFAULT_VAULT_PASSWORD_FILE")
+    entries = [*setting("DEFAULT_VAULT_IDENTITY_LIST"), *([f"@{file}"] if file else [])]
+    if setting("DEFAULT_ASK_VAULT_PASS") or (prompts and not entries):
+        entries.append("prompt")
+    loaded: list[tuple[str, Any]] = []
+    errors = []
+    loader = DataLoader()
+    loader.set_vault_secrets(loaded)  # an earlier password may decrypt the file of a later one
+    for entry in entries:
+        identity, source = entry.split("@", 1) if "@" in entry else ("", entry)
+        try:
+            password = (
+                PromptVaultSecret(vault_id=identity or default, prompt_formats=prompts or PROMPT)
+                if source == "prompt"
+                else get_file_vault_secret(source, identity or default, loader=loader)
             )
+            password.load()
+        except AnsibleError as error:
+            errors.append(error)
+        else:
+            loaded.append((identity or default, password))
+    if errors and not loaded:
+        raise errors[-1]
+    return loaded
 
-        def execute_decrypt(self) -> None:
-            self._convert_all(self.editor.vault.decrypt)
 
-        def _convert_all(self, function: Callable[[bytes], bytes]) -> None:
-            json.dump([function(text.encode()).decode() for text in json.load(sys.stdin)], sys.stdout)
+@contextlib.contextmanager
+def _attempt(action: str) -> Iterator[None]:
+    with running():
+        from ansible.errors import AnsibleError
 
-    Texts.cli_executor(["ansible-vault", *sys.argv[1:]])
-
-
-if __name__ == "__main__":
-    main()
+        try:
+            yield
+        except AnsibleError as error:
+            raise FailedError(
+                f"Cannot {action} the secrets: {str(error).rstrip('.')}. Nothing was changed.",
+                hint=password_hint(),
+            ) from None

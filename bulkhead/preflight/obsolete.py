@@ -24,7 +24,7 @@ def obsolete(files: Iterable[Path]) -> Iterator[Problem]:
     if "strict" in project_file.read():
         yield _problem(project_file.NAME, "strict")
     for file in files:
-        for parents, key, value, _ in keys_in(file.read_text(errors="replace")):
+        for parents, key, value, _ in keys_in(file.read_text("utf-8", errors="replace")):
             where, in_checks = f"{file}:{key.start_mark.line + 1}", parents[-2:] == ("application", "checks")
             if key.value in VARIABLES and is_variable(file, parents):
                 yield _problem(where, key.value)

@@ -36,7 +36,7 @@ Entry = tuple[tuple[str, ...], yaml.Node, yaml.Node, yaml.Node]
 
 def typos(files: Iterable[Path], names: Iterable[str]) -> Iterator[Problem]:
     """`names`: known variables, besides the roles' defaults and the shared group_vars."""
-    texts = {file: file.read_text(errors="replace") for file in files}
+    texts = {file: file.read_text("utf-8", errors="replace") for file in files}
     known = {*names, *(f"ansible_{name}" for name in CONNECTION)}
     known |= defined_in("roles/*/defaults/*.yml") | defined_in("inventories/shared/group_vars/*/*.yml")
     # An operator's own variable appears in a template, or is the value of a field that names a secret.

@@ -7,14 +7,16 @@ import re
 import secrets
 from collections.abc import Iterator
 from pathlib import Path
-
-from ansible.errors import AnsibleError
-from ansible.parsing.vault import VaultLib, VaultSecret
+from typing import TYPE_CHECKING
 
 from bulkhead.config.places import VAULT_PASSWORD, ansible_environment, project
 from bulkhead.config.private_file import replace_private
+from bulkhead.config.sources.ansible_runtime import running
 from bulkhead.config.vault import REKEY_FILE
 from bulkhead.errors import FailedError, SettingsError
+
+if TYPE_CHECKING:
+    from ansible.parsing.vault import VaultLib
 
 # A whole file or a single value, as a block or in quotes.
 _CIPHERTEXT = re.compile(r'(\$ANSIBLE_VAULT;[\w.;-]+)((?:(?:\r?\n *|\\n)[0-9a-f]+(?=\r?\n|\\n|"|\Z))+)')
@@ -33,6 +35,8 @@ def operate() -> None:
             hint="Put it there, and unset ANSIBLE_VAULT_PASSWORD_FILE. Afterwards, move the new one back.",
         )
     password = pending.read_text().strip() if pending.exists() else secrets.token_urlsafe(32)
+    with running():
+        from ansible.parsing.vault import VaultLib, VaultSecret
     vault = VaultLib(
         [("default", VaultSecret(key)) for key in (password.encode(), current.read_bytes().strip())]
     )
@@ -86,6 +90,7 @@ def _other_encrypted_files() -> Iterator[Path]:
 
 def _reencrypted(file: Path, vault: VaultLib) -> str:
     """The new ciphertext is as long as the old one, so the file keeps its layout."""
+    from ansible.errors import AnsibleError
 
     def again(match: re.Match[str]) -> str:
         clear = vault.decrypt("\n".join([match[1], *_LINE.findall(match[2])]))

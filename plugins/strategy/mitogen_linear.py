@@ -23,16 +23,14 @@ import ansible_mitogen.strategy
 import mitogen.master
 from ansible import constants
 from ansible._internal._task import TaskContext
-from ansible._internal._templating import _jinja_bits
-from ansible._internal._templating._jinja_bits import AnsibleEnvironment
 from ansible.collections.list import list_collection_dirs
 from ansible.executor.process.worker import WorkerProcess
 from ansible.plugins.loader import filter_loader, test_loader
 from ansible.vars import manager
 from ansible_mitogen.mixins import ActionModuleMixin
-from jinja2.environment import TemplateExpression
 
 from bulkhead.cluster.ssh_retry import reports_drop, retry_dropped
+from bulkhead.config.sources.compiled_templates import templates_once
 
 DOCUMENTATION = """
     name: mitogen_linear
@@ -279,51 +277,6 @@ def group_vars_once():
     if constants.VARIABLE_PLUGINS_ENABLED == ["host_group_vars"]:
         for name in ("get_vars_from_inventory_sources", "get_vars_from_path"):
             setattr(manager, name, once(getattr(manager, name)))
-
-
-class Compiled:
-    """Replaces the source of a template that is already compiled."""
-
-    def __init__(self, code):
-        self.code = code
-
-
-def templates_once():
-    """Ansible compiles a template each time that it renders it: a variable of group_vars for each host and
-    task. Here the controller's process keeps the result, and the processes of tasks inherit it."""
-    template, expression = AnsibleEnvironment.compile, AnsibleEnvironment.compile_expression
-    cache = {}
-
-    def key(environment, source):
-        options = _jinja_bits._TemplateCompileContext.current(optional=True)
-        fields = _jinja_bits._TEMPLATE_OVERRIDE_FIELD_NAMES
-        return (
-            str(source),
-            options and options.escape_backslashes,
-            *(getattr(environment, name) for name in fields),
-        )
-
-    def compile_(self, source, *args, **options):
-        if isinstance(source, Compiled):
-            return source.code
-        if not isinstance(source, str) or any(args) or any(options.values()):
-            self.latest_code = template(self, source, *args, **options)
-            return self.latest_code
-        name = key(self, source)
-        if name not in cache:
-            cache[name] = template(self, source)
-        return cache[name]
-
-    def compile_expression(self, source, undefined_to_none=True):
-        name = ("expression", *key(self, source))
-        if name in cache:
-            return TemplateExpression(self.from_string(Compiled(cache[name])), undefined_to_none)
-        compiled = expression(self, source, undefined_to_none)
-        cache[name] = self.latest_code
-        return compiled
-
-    AnsibleEnvironment.compile = compile_
-    AnsibleEnvironment.compile_expression = compile_expression
 
 
 def fewer_processes():

@@ -1,15 +1,11 @@
-"""Values in the output of `ansible-inventory`: encrypted, `!unsafe`, or a template."""
+"""Values of the inventory: verbatim text, references and templates."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
-from bulkhead.config.vault import decrypted
-from bulkhead.errors import FailedError, SettingsError
-
-_VAULT, _UNSAFE = "__ansible_vault", "__ansible_unsafe"
 # A value that only refers to another variable, or a part of it: `{{ name }}`, `{{ name.part }}`.
 _REFERENCE = re.compile(r"\s*\{\{\s*([A-Za-z_]\w*)((?:\.[A-Za-z_]\w*)*)\s*\}\}\s*")
 _EXPRESSION = re.compile(r"\{\{[^{}]*\}\}|\{%[^{}]*%\}")
@@ -25,41 +21,6 @@ class Verbatim(str):
 def is_secret(name: str) -> bool:
     """Whether a variable of this name is a secret, which no message may show."""
     return _SECRET.search(name.lower()) is not None
-
-
-def in_clear(data: Any) -> Any:
-    """The data with its vault-encrypted values decrypted."""
-    texts = list(dict.fromkeys(_encrypted(data)))
-    try:
-        return _in_clear(data, dict(zip(texts, decrypted(texts), strict=True)))
-    except FailedError as error:
-        raise SettingsError(
-            "Cannot decrypt the vault-encrypted values of the inventory.", hint=error.hint
-        ) from None
-
-
-def _encrypted(data: Any) -> Iterator[str]:
-    if isinstance(data, dict):
-        if isinstance(data.get(_VAULT), str):
-            yield data[_VAULT]
-        data = list(data.values())
-    if isinstance(data, list):
-        for child in data:
-            if isinstance(child, dict | list):
-                yield from _encrypted(child)
-
-
-def _in_clear(data: Any, plaintexts: Mapping[str, str]) -> Any:
-    match data:
-        case {"__ansible_vault": str(text)}:
-            return Verbatim(plaintexts[text])
-        case {"__ansible_unsafe": str(text)}:
-            return Verbatim(text)
-        case dict():
-            return {key: _in_clear(child, plaintexts) for key, child in data.items()}
-        case list():
-            return [_in_clear(child, plaintexts) for child in data]
-    return data
 
 
 def resolved(variables: Mapping[str, Any]) -> dict[str, Any]:

@@ -14,8 +14,9 @@ from typing import Any
 
 from bulkhead.cluster import backup_hosts, fencing, recording
 from bulkhead.cluster.connections import Connections
-from bulkhead.config.inventory import Inventory, check_files
+from bulkhead.config.inventory import Inventory, check_files, parse_sources
 from bulkhead.config.places import FILES, ansible_environment, project
+from bulkhead.config.sources.ansible_runtime import running
 from bulkhead.errors import CancelledError, FailedError, SettingsError
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.terminal import signals
@@ -26,10 +27,16 @@ STOP_SECONDS = 20  # for Ansible to stop its workers
 
 
 def check() -> None:
+    """Runs the rules of playbooks/preflight.yml in this process. Raises SettingsError for any problem."""
     check_files(groups="all")
-    if _play("preflight", progress=True) != 0:
+    with running(quiet=False):
+        from bulkhead.preflight.report import report
+
+        count = report(parse_sources(), PLAYBOOKS / "site.yml")
+    if count:
         check_files()  # not before: Ansible ignores files of groups that do not exist
-        raise SettingsError("The inventory has problems, listed above. No host was contacted.")
+        problems = "1 problem" if count == 1 else f"{count} problems"
+        raise SettingsError(f"The inventory has {problems}, listed above. No host was contacted.")
 
 
 def apply(
@@ -114,8 +121,6 @@ def _play(
     environment.setdefault("ANSIBLE_HOST_PATTERN_MISMATCH", "ignore")
     # Under `ulimit -v`, Mitogen hangs if it cannot start its threads, for each of which glibc reserves 64 MB.
     environment.setdefault("MALLOC_ARENA_MAX", "2")
-    if name == "preflight" and not record_in:
-        environment["ANSIBLE_STRATEGY"] = "linear"  # it connects to no host
     program = Path(sys.executable).parent / "ansible-playbook"
     command = [str(program), str(PLAYBOOKS / f"{name}.yml"), *arguments]
     ansible = subprocess.Popen(

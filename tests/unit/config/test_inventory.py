@@ -1,7 +1,6 @@
 """The inventory as operations read it: literal values, and one clear error for each that is not."""
 
 import json
-import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -87,7 +86,6 @@ def test_secrets_are_read_as_ansible_reads_them(tmp_path: Path, monkeypatch: pyt
     (tmp_path / "password").write_text("correct horse")
     monkeypatch.setenv("ANSIBLE_VAULT_PASSWORD_FILE", str(tmp_path / "password"))
     monkeypatch.setenv("ANSIBLE_INVENTORY", str(tmp_path / "inventory"))
-    monkeypatch.delenv("BULKHEAD_STATE", raising=False)
     directory = tmp_path / "inventory/group_vars/all"
     directory.mkdir(parents=True)
     data = listing()
@@ -111,7 +109,6 @@ def test_secrets_are_read_as_ansible_reads_them(tmp_path: Path, monkeypatch: pyt
 @pytest.mark.real_programs
 def test_example_sets_the_ssh_user(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ANSIBLE_INVENTORY", "inventories/shared,inventories/production")
-    monkeypatch.delenv("BULKHEAD_STATE", raising=False)
     assert {host.literal("ansible_user") for host in inventories.load().everyone.values()} == {"debian"}
 
 
@@ -133,7 +130,6 @@ def test_a_file_of_variables_that_ansible_cannot_read_is_named(
     (tmp_path / "group_vars/all/own.yml").write_bytes(content)
     monkeypatch.setenv("ANSIBLE_INVENTORY", str(tmp_path))
     monkeypatch.setenv("LC_ALL", "C")
-    monkeypatch.delenv("BULKHEAD_STATE", raising=False)
     with pytest.raises(SettingsError, match=expected) as caught:
         inventories.load()
     assert "hunter2" not in str(caught.value)
@@ -198,66 +194,9 @@ def test_repr_hides_secrets() -> None:
     assert "TOP SECRET" not in repr(loaded.host("lb1"))
 
 
-class FakeAnsible:
-    """Stands in for the ansible-inventory program."""
-
-    def __init__(self, stdout: str = "", stderr: str = "", code: int = 0) -> None:
-        self.result = subprocess.CompletedProcess([], code, stdout, stderr)
-        self.environment: dict[str, str] = {}
-
-    def run(self, _command: list[str], **options: Any) -> subprocess.CompletedProcess[str]:
-        self.environment = options["env"]
-        return self.result
-
-
-def load_with(fake: FakeAnsible, monkeypatch: pytest.MonkeyPatch) -> inventories.Inventory:
-    monkeypatch.setattr(subprocess, "run", fake.run)
-    monkeypatch.delenv("BULKHEAD_STATE", raising=False)  # or the lab would cache the fake's output
-    return inventories.load()
-
-
-def test_load_reads_the_output_of_ansible_inventory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("ANSIBLE_INVENTORY", "inventories/shared,inventories/example")
-    fake = FakeAnsible(json.dumps(listing()))
-    loaded = load_with(fake, monkeypatch)
-    assert loaded.environment_name == "example"
-    assert loaded.sources == "inventories/shared,inventories/example"
-    assert fake.environment["ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED"] == "true"
-
-
-@pytest.mark.parametrize(
-    ("stderr", "expected"),
-    [
-        (
-            "[ERROR]: Completely failed to parse inventory source /p/.lab/inventory",
-            ["lab does not exist", "bulkhead lab.up"],
-        ),
-        (
-            "[WARNING]: x\n[ERROR]: Decryption failed (no vault secrets)\n",
-            ["Decryption failed", "ANSIBLE_VAULT_PASSWORD_FILE"],
-        ),
-        ("[ERROR]: Syntax error at line 3", ["Syntax error at line 3", "ANSIBLE_INVENTORY"]),
-        ("", ["no output"]),
-    ],
-)
-def test_an_inventory_that_cannot_be_read(
-    stderr: str, expected: list[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    with pytest.raises(SettingsError) as caught:
-        load_with(FakeAnsible(stderr=stderr, code=1), monkeypatch)
-    assert all(text in str(caught.value) for text in expected)
-
-
-def test_output_that_is_not_json_is_not_shown(monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(SettingsError) as caught:
-        load_with(FakeAnsible("password: TOP SECRET"), monkeypatch)
-    assert "TOP SECRET" not in str(caught.value)
-
-
 def test_messages_do_not_name_the_files_of_an_installed_package(monkeypatch, tmp_path):
     monkeypatch.setattr(inventories, "INSTALLED", True)
     monkeypatch.setenv("BULKHEAD_PROJECT", str(tmp_path))
-    monkeypatch.delenv("BULKHEAD_STATE", raising=False)
     shop = tmp_path / "inventories/shop"
     shop.mkdir(parents=True)
     (shop / "hosts.yml").write_text("all: {hosts: {web1: {ansible_host: 192.0.2.1}}}")
@@ -274,7 +213,6 @@ def test_hosts_do_not_inherit_variables_from_their_neighbors(monkeypatch, tmp_pa
         "  hosts: {c: {own: null}, b: {text: !unsafe '{{ 1 }}'}, a: {}}\n"
     )
     monkeypatch.setenv("ANSIBLE_INVENTORY", str(tmp_path))
-    monkeypatch.delenv("BULKHEAD_STATE", raising=False)
     hosts = inventories.load().everyone
     assert [name for name, host in hosts.items() if "own" in host.variables] == ["c"]
     assert hosts["b"].literal("text") == "{{ 1 }}"

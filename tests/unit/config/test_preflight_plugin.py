@@ -14,6 +14,8 @@ from jinja2.nativetypes import NativeEnvironment
 
 from bulkhead.config import secrets
 from bulkhead.config.vault import encrypted
+from bulkhead.errors import SettingsError
+from bulkhead.operations.skeleton import playbooks
 
 pytestmark = pytest.mark.real_programs
 ROOT = Path(__file__).resolve().parents[3]
@@ -88,6 +90,21 @@ def test_all_problems_are_shown_with_file_and_line_and_no_traceback(state: Path,
     )
     assert "3 problems in the inventory, listed above. No host was changed." in output
     assert "Traceback" not in output
+
+
+def test_check_reports_the_problems_of_the_playbook(
+    state: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    variables = 'base_journal_days: many\nhaproxy_stats_password: "{{ nowhere }}"\nfirewall_enable: true\n'
+    expected = lines_for(state, tmp_path, variables)
+    monkeypatch.setenv(
+        "ANSIBLE_INVENTORY", f"inventories/shared,inventories/production,{state},{tmp_path}/own"
+    )
+    with pytest.raises(SettingsError, match="3 problems"):
+        playbooks.check()
+    assert capsys.readouterr().out.splitlines() == expected
+    (tmp_path / "own/group_vars/all/own.yml").unlink()
+    playbooks.check()
 
 
 def lines_for(state: Path, directory: Path, variables: str, hosts: str = "all: {}\n") -> list[str]:

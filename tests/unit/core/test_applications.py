@@ -98,8 +98,7 @@ def test_applications_divide_the_memory(blog, limits):
 
 @pytest.mark.parametrize("command", OF_ONE_APPLICATION)
 def test_command_never_guesses(command, monkeypatch):
-    monkeypatch.setattr("bulkhead.config.inventory.kept", lambda *_: {})
-    monkeypatch.setattr("bulkhead.config.inventory.from_data", lambda *_, **__: cluster())
+    monkeypatch.setattr("bulkhead.config.inventory._read", cluster)
     monkeypatch.setattr("bulkhead.projects.variables.run._content", lambda _: b"A=1")
     task = namespace[command]
     options = {"all": True} if command.startswith("dead-letters.") else {}

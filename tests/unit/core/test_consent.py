@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from bulkhead.cluster.connections import map_hosts
+from bulkhead.config.inventory import Inventory
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.commands.converge import consent, disks, ports
 from bulkhead.operations.commands.converge.question import Question
@@ -69,7 +70,8 @@ def test_explicit_firewall_setting_is_an_answer(enabled):
 
 
 def test_only_disks_below_their_reserve_are_named(monkeypatch):
-    monkeypatch.setattr(disks, "evaluated", lambda hosts, _: {host: {disks.VARIABLE: 4000} for host in hosts})
+    reserve = {disks.VARIABLE: 4000}
+    monkeypatch.setattr(Inventory, "evaluated", lambda _self, hosts, _: dict.fromkeys(hosts, reserve))
     hosts = hosts_that_print({"db1": "Avail\n9000\n3999\n", "db2": "Avail\n4000\n"})
     (question,) = disks.questions(inventory(), hosts)
     assert ("db1" in question.message, "db2" in question.message) == (True, False)

@@ -63,16 +63,14 @@ def test_direction_is_refused(project: Path, target: str, allowed: Any, source: 
 
 
 @pytest.mark.real_programs
-def test_source_inventory_is_not_cached_or_selected(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_source_inventory_is_not_selected(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (project / "inventories/production/hosts.yml").write_text(
         "databases: {hosts: {db9: {ansible_host: 192.0.2.9, environment_name: live, virtual_addresses: []}}}"
     )
-    monkeypatch.setenv("BULKHEAD_STATE", str(project))
     monkeypatch.setenv("ANSIBLE_INVENTORY", "of-staging")
     source = fill.load_source(inventory("staging", database_copy_from=["production"]), "production")
     assert [host.name for host in source.hosts("databases")] == ["db9"]
     assert places.ansible_environment()["ANSIBLE_INVENTORY"] == "of-staging"
-    assert not (project / "inventory.json").exists()
     with pytest.raises(SettingsError, match="both have"):
         fill.load_source(inventory("live", database_copy_from=["production"]), "production")
 

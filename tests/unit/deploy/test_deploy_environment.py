@@ -21,7 +21,6 @@ all:
 
 
 def test_each_host_gets_its_values_and_a_missing_secret_is_refused(tmp_path, monkeypatch):
-    monkeypatch.delenv("BULKHEAD_STATE", raising=False)
     monkeypatch.setenv("ANSIBLE_INVENTORY", str(write(tmp_path, {"hosts.yml": INVENTORY}) / "hosts.yml"))
     inventory = load()
     hosts = list(inventory.everyone.values())

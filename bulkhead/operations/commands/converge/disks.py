@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory
-from bulkhead.config.sources.templates import evaluated
 from bulkhead.node.disks.budget import PROTECTED, RESERVE
 from bulkhead.operations.commands.converge.question import Question
 
@@ -22,7 +21,7 @@ def questions(inventory: Inventory, connections: Connections) -> Iterator[Questi
     free = {
         name: min(map(int, sizes)) for name, sizes in results.items() if isinstance(sizes, list) and sizes
     }
-    values = evaluated(list(free), [VARIABLE]) if free else {}
+    values = inventory.evaluated(list(free), [VARIABLE]) if free else {}
     reserves = {name: int(own[VARIABLE]) for name, own in values.items()}
     if lines := [
         f"  {name}: {megabytes} MB free, {reserves[name]} MB to be kept in reserve"

@@ -9,7 +9,6 @@ from bulkhead.config.description.own_settings import Settings, own_settings
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.config.sources.ansible_values import first_template
-from bulkhead.config.sources.templates import evaluated
 from bulkhead.errors import SettingsError
 from bulkhead.node.application.service_environment import fits
 
@@ -24,7 +23,7 @@ def of_hosts(inventory: Inventory, hosts: Sequence[Host], *, only_secrets: bool)
         name for name in names if any(first_template(host_values[name]) for host_values in variables.values())
     ]:
         empty = {host: _empty(host_values[SECRETS]) for host, host_values in variables.items()}
-        for host, values in evaluated(list(variables), templates, inventory.footprint.scope).items():
+        for host, values in inventory.evaluated(list(variables), templates).items():
             if isinstance(secrets := values.get(SECRETS), dict):
                 # A lookup that finds nothing on the controller must not erase the host's secret.
                 values[SECRETS] = {

@@ -11,7 +11,6 @@ from bulkhead.config import inventory
 from bulkhead.config.description.derived_settings import FIXED
 from bulkhead.config.inventory import Select
 from bulkhead.config.sources.ansible_values import is_secret
-from bulkhead.config.sources.templates import evaluated
 from bulkhead.operations.commands.deploy.environment import ENVIRONMENT
 from bulkhead.operations.skeleton.operation import print_line
 from bulkhead.operations.tiers.application.facts import application_hosts
@@ -22,7 +21,7 @@ PUBLIC, SECRET = "release_environment", "release_secret_environment"
 def show(*, as_json: bool, select: Select | None = None) -> None:
     cluster = inventory.load(select)
     host = application_hosts(cluster, cluster.checked_application())[0][0].name
-    settings = rows(cluster.application, evaluated([host], (PUBLIC, SECRET, ENVIRONMENT))[host])
+    settings = rows(cluster.application, cluster.evaluated([host], (PUBLIC, SECRET, ENVIRONMENT))[host])
     if as_json:
         print(json.dumps({"host": host, "settings": settings}, indent=2))
         return
