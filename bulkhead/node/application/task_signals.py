@@ -9,7 +9,7 @@ import time
 from datetime import datetime
 from typing import Any
 
-from bulkhead.node.application import error_log, task_metrics
+from bulkhead.node.application import error_log, gates, task_metrics
 from bulkhead.node.instance import SUFFIX
 
 REQUEST_HEADER = "bulkhead_request_id"
@@ -72,8 +72,8 @@ def watch_tasks(queue: str) -> None:
 
 def log_outcome(task: str, seconds: float, *, failed: bool) -> None:
     """Writes the entry that a deploy reads (probes/outcomes.py). Celery's own depend on LOGGING."""
-    outcome = {"task": task, "release": os.environ.get("RELEASE_ID", ""), "failed": failed}
-    message = json.dumps(outcome | {"seconds": round(seconds, 3)})
+    release = os.environ.get("RELEASE_ID", "").removesuffix(gates.NEXT)
+    message = json.dumps({"task": task, "release": release, "failed": failed, "seconds": round(seconds, 3)})
     # journald limits the rate of each priority separately, so these displace none of the application's.
     error_log.send(message, error_log.DEBUG, {"SYSLOG_IDENTIFIER": error_log.OUTCOMES + SUFFIX})
 

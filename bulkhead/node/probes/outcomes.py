@@ -90,7 +90,8 @@ def read(identifier: str, cursor: str, ago: float, limit: int) -> dict[str, Any]
 
 
 def read_back(identifier: str, history: float, ago: float, limit: int) -> dict[str, Any]:
-    since, covered = time.time() - ago, time.time() - history
+    now = time.time()
+    since, covered = now - ago, now - history
     result = collect(identifier, ["--reverse", f"--since=@{covered:.6f}"], limit, HISTORY_SECONDS)
     if result["truncated"] and result["lines"]:
         covered = result["lines"][-1][0]

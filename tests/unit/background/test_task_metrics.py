@@ -6,7 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from bulkhead.cluster.waiting import poll_until
-from bulkhead.node.application import task_metrics, task_signals
+from bulkhead.node.application import gates, task_metrics, task_signals
+from bulkhead.node.probes import outcomes
 
 
 def test_reports_arrive_and_are_dropped_without_a_listener(tmp_path, monkeypatch):
@@ -50,3 +51,11 @@ def test_countdown_does_not_count_as_wait_time():
     assert task_signals.wait_seconds(request, 700) == 600
     request.eta = "1970-01-01T00:11:30+00:00"
     assert task_signals.wait_seconds(request, 700) == 10
+
+
+def test_outcome_for_deploys_names_the_release_and_not_its_instance(monkeypatch):
+    messages = []
+    monkeypatch.setenv("RELEASE_ID", f"0123456789ab{gates.NEXT}")
+    monkeypatch.setattr(task_signals.error_log, "send", lambda message, *_: messages.append(message))
+    task_signals.log_outcome("mail", 1.5, failed=True)
+    assert [outcomes.task_of(message) for message in messages] == [["mail", "0123456789ab", True, 1.5]]

@@ -153,6 +153,7 @@ class Site:
             nodes=nodes,
             before=dict(self.releases),
             held=frozenset(),
+            is_first=not any(self.releases.values()),
         )
         settings = settings_of(self.inventory, options)
         if operation != "deploy" or not any(self.releases.values()):

@@ -5,11 +5,15 @@ import random
 from functools import partial
 
 import pytest
+from cluster_fakes import server, statistics
 from simulated_site import APPLICATION, NEW, OLD, Site
 
+from bulkhead.cluster.traffic import unix_now
 from bulkhead.node.load_balancers.browser import LOOP
 from bulkhead.operations.commands.deploy.judge import outside
+from bulkhead.operations.commands.deploy.judge.analysis import retries
 from bulkhead.operations.skeleton.stop import StoppedError
+from bulkhead.operations.tiers.app_servers.pools import ServerPool
 
 
 @pytest.fixture
@@ -144,6 +148,15 @@ def test_errors_from_before_the_deploy_cause_no_rollback_but_are_reported(site_w
     assert site.still_failing
 
 
+def test_errors_of_a_server_that_never_passed_its_checks_are_those_of_the_new_release(site_with):
+    site = site_with(3)
+    judge, since = site.judge(), unix_now()
+    site.fails = lambda host, _release: host == "app1"
+    site.sleep(4)
+    judge.switched([], since, failed=["app1"])
+    assert "4 requests failed since the command started, 4 of them on the new release" in judge.summary()
+
+
 def test_single_error_fails_nothing(site_with):
     site = site_with(4)
     site.fails = on_new_release(every(1000))
@@ -161,6 +174,15 @@ def test_retried_requests_count(site_with):
     site.fails = lambda host, release: site.retried.update([host] * (release == NEW))
     assert "retried on another server" in site.deploy()[0]
     assert site.switched == ["app1"]
+
+
+def test_retries_survive_counter_resets_and_missed_readings():
+    def counted(**counts):
+        return {lb: statistics([server("pool_web", "app1", "up", asked_again=n)]) for lb, n in counts.items()}
+
+    # lb1 kept counting, lb2 was reloaded, lb3 missed the first reading and lb4 the last.
+    first, last = counted(lb1=100, lb2=100, lb4=7), counted(lb1=103, lb2=2, lb3=50)
+    assert retries(first, last, ServerPool("web", 8001, 1, 60), "app1") == 3 + 2
 
 
 def test_server_that_leaves_its_pool_fails(site_with):

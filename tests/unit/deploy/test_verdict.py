@@ -70,11 +70,9 @@ def test_insignificant_excess_of_errors_is_inconclusive() -> None:
 
 
 def test_retried_requests_count_as_errors() -> None:
-    verdict = judge(requests(200), REST, BOUNDS, spared=(20, 0))
+    verdict = judge(requests(200), REST, BOUNDS, retried=20)
     assert verdict.kind == "worse"
     assert "20 of 220 requests failed (9.1%), 20 of them retried on another server" in verdict.summary
-    # The other servers have the same problem.
-    assert judge(requests(200), REST, BOUNDS, spared=(20, 50)).kind == "inconclusive"
 
 
 def test_aborted_responses_are_errors_whatever_their_status() -> None:

@@ -165,7 +165,7 @@ class Analysis:
         def of(hosts: set[str]) -> Verdict:
             requests = [request for request in new if request.server in hosts]
             retried = sum(self._retried[pool, host] for host in hosts)
-            return replace(judge(requests, before, bounds, (retried, 0), timed), requests=len(requests))
+            return replace(judge(requests, before, bounds, retried, timed), requests=len(requests))
 
         overall, own = of(set(log.switched)), of(set(batch))
         is_thin = own.kind == "inconclusive" and overall.kind == "good" and not self._settings.bake_ends_early

@@ -6,7 +6,6 @@ import contextlib
 import threading
 from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import Future
-from functools import partial
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
@@ -14,24 +13,21 @@ from bulkhead.cluster.traffic import Second, TaskRuns, Traffic, per_second, unix
 from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
-from bulkhead.errors import FATAL, FailedError
 from bulkhead.operations.commands.deploy.judge import outside, visit
 from bulkhead.operations.commands.deploy.judge.analysis import POLL_SECONDS, TASKS, Analysis
 from bulkhead.operations.commands.deploy.judge.background import in_background
 from bulkhead.operations.commands.deploy.judge.requests import RequestLog
+from bulkhead.operations.commands.deploy.judge.servers import ServerChecks
+from bulkhead.operations.commands.deploy.judge.steering import MAX_REQUESTS_PER_SECOND, Steering
 from bulkhead.operations.commands.deploy.judge.tasks import TaskLog
 from bulkhead.operations.commands.deploy.judge.verdict import judge
 from bulkhead.operations.commands.deploy.plan import DEPLOY, DeployPlan
 from bulkhead.operations.commands.deploy.settings import Settings
 from bulkhead.operations.releases.known_warnings import KnownWarnings
-from bulkhead.operations.tiers.app_servers.drain import MARKS
 from bulkhead.operations.tiers.app_servers.pools import ask_balancers, pools_of, serving
 from bulkhead.operations.tiers.application.probes import ServerProbes
 
 REPORT_SECONDS = 5.0
-STEER_TIMEOUT_SECONDS = 5
-# Of all pools together. A busier site needs no steering, and could overload one server.
-MAX_STEERED_PER_SECOND = 10
 RESTORED_SECONDS = 3  # a restored release has had no watch, so it gets users' requests for this long
 AFTER_ERROR_SECONDS = 15
 
@@ -52,37 +48,37 @@ class Judge:
         settings: Settings,
         *,
         since: float,
+        known: KnownWarnings | None = None,
     ) -> None:
-        self._inventory, self._connections, self._actions = inventory, connections, actions
-        self._application, self._plan, self._settings, self._since = application, plan, settings, since
+        self._inventory, self._plan, self._settings, self._since = inventory, plan, settings, since
+        self._ready, self._known = application.health.ready, known
         self._say: Callable[[str], None] = print
         self._stopping = threading.Event()
-        self._balancers = inventory.hosts("load_balancers")
-        self._pools = pools_of(application) if self._balancers else ()
-        self._is_first = not any(plan.before.values())
         self._is_restored = plan.operation != DEPLOY
         self._changed_at = self._visited_at = unix_now()
-        self._steered = ""
         self._checks: dict[str, Future[list[str]]] = {}  # of each switched server
         self.summaries: dict[str, str] = {}
 
-        names = [pool.name for pool in self._pools]
-        self._log = RequestLog(Traffic(inventory, connections), names, since, is_first=self._is_first)
-        self._workers = [host for host, node in plan.nodes.items() if node.has_queues and application.queues]
+        balancers, nodes = inventory.hosts("load_balancers"), plan.nodes.items()
+        self._pools = pools_of(application) if balancers else ()
+        self._servers = [host for host, node in nodes if node.has_pools and host not in plan.held]
+        self._workers = [host for host, node in nodes if node.has_queues and application.queues]
+        traffic, probes = Traffic(inventory, connections), ServerProbes(inventory, connections, application)
         runs = TaskRuns([*map(inventory.host, self._workers)], connections, application.footprint.suffix)
+        ports = visit.pages_of(inventory, application)
+        self._log = RequestLog(traffic, [pool.name for pool in self._pools], since, is_first=plan.is_first)
         self._tasks = TaskLog(runs, settings.bounds.error_share)
-        self._probes = ServerProbes(inventory, connections, application)
+        self._steering = Steering(balancers, connections, actions)
+        self._server = ServerChecks(probes, plan.target.id, ports, application.checks)
+        self._visit = visit.of_site(inventory, application)
         self._analysis = Analysis(
             settings,
             self._pools,
             self._log,
             self._tasks,
-            self._probes,
+            probes,
             lambda: ask_balancers(inventory, connections)[0],
         )
-        self._visit = visit.of_site(inventory, application)
-        self._ports = visit.pages_of(inventory, application)
-        self._pages_before: visit.Pages = {}
         self._read_baseline()
 
     def _read_baseline(self) -> None:
@@ -91,34 +87,22 @@ class Judge:
         resumed = [
             host for host, node in plan.nodes.items() if node.current == release != plan.before.get(host)
         ]
-        servers = [host for host, node in plan.nodes.items() if node.has_pools and host not in plan.held]
-        old = [host for host in servers if plan.nodes[host].current and host not in resumed]
-        is_new = release not in plan.before.values()
-        steps: list[Callable[[], None]] = [
-            partial(self._log.read_baseline, without=resumed),
-            partial(self._tasks.read_baseline, without=release if is_new and resumed else None),
+        old = [host for host in self._servers if plan.nodes[host].current and host not in resumed]
+        is_partial = resumed and release not in plan.before.values()
+        steps = [
+            in_background(self._log.read_baseline, resumed),
+            in_background(self._tasks.read_baseline, release if is_partial else None),
         ]
-
-        def visit_site() -> None:
+        if plan.operation == DEPLOY and not plan.is_first:
+            if old and self._pools and self._settings.bake_seconds:
+                steps.append(in_background(self._server.remember_pages, old[0]))
             started = unix_now()
             self._visit.before()
             self._log.ignore_in_rates(started)
-
-        def visit_server() -> None:
-            with contextlib.suppress(FailedError):  # the visit from outside still compares the pages
-                self._pages_before = self._probes.pages(old[0], self._ports)
-
-        if plan.operation == DEPLOY and not self._is_first and self._ports:
-            steps += (
-                [visit_site, visit_server]
-                if old and self._pools and self._settings.bake_seconds
-                else [visit_site]
-            )
-        for step in [*map(in_background, steps)]:
+        for step in steps:
             step.result()
-        if resumed:
-            self._log.switch([host for host in resumed if host in servers], self._since)
-            self.workers_switched(resumed)
+        self._log.switch([host for host in resumed if host in self._servers], self._since)
+        self.workers_switched(resumed)
 
     @contextlib.contextmanager
     def following(
@@ -147,28 +131,27 @@ class Judge:
     def workers_switched(self, hosts: Collection[str]) -> None:
         self._tasks.switch({host: self._plan.target.id for host in hosts if host in self._workers})
 
-    def switched(self, hosts: Sequence[str], since: float) -> None:
-        """These servers are in service with the new release. `since`: unix_now() just before their switch."""
+    def switched(self, hosts: Sequence[str], since: float, failed: Collection[str] = ()) -> None:
+        """These servers serve the new release. `since`: unix_now() just before their switch.
+
+        `failed`: others that may have switched, and whose requests only count in the summary.
+        """
+        self._log.switch([*hosts, *failed], since)
         self._changed_at = unix_now()
         if not (hosts and self._pools):
             return
         settings, log = self._settings, self._log
-        log.switch(hosts, since)
-        self._checks |= {host: in_background(self._check, host) for host in hosts}
+        self._checks |= {host: self._check(host) for host in hosts}
         if not settings.bake_seconds:
             return
         self._analysis.switched(hosts)
-        servers = sum(
-            node.has_pools and host not in self._plan.held for host, node in self._plan.nodes.items()
-        )
         log.read(max_age=POLL_SECONDS)
-        is_light = 0 < sum(log.rates().values()) <= MAX_STEERED_PER_SECOND
+        is_light = 0 < sum(log.rates().values()) <= MAX_REQUESTS_PER_SECOND
         is_clean = not any(
             request.failed for pool in self._pools for request in log.on_new_release(pool.name)
         )
-        if settings.bake_ends_early and is_light and is_clean and 2 * len(hosts) <= servers:
-            self._steered = hosts[0]
-            self._prefer(hosts[0], settings.bake_seconds)
+        if settings.bake_ends_early and is_light and is_clean and 2 * len(hosts) <= len(self._servers):
+            self._steering.start(hosts[0], settings.bake_seconds)
         else:
             self.stop_steering()
 
@@ -176,24 +159,18 @@ class Judge:
         self._changed_at, self._is_restored = unix_now(), True
         self._log.switch_back(hosts)
         self._checks = {host: check for host, check in self._checks.items() if host not in hosts}
-        self._tasks.switch({host: self._plan.before.get(host) for host in hosts if host in self._workers})
+        before = {host: self._plan.before.get(host) for host in hosts if host in self._workers}
+        # Workers go back later, and with the same release their tasks cannot be told apart.
+        self._tasks.switch(
+            {host: None if old == self._plan.target.id else old for host, old in before.items()}
+        )
 
     def stop_steering(self) -> None:
-        host, self._steered = self._steered, ""
-        if host:
-            self._prefer(host, 0)
+        self._steering.stop()
 
-    def _prefer(self, host: str, seconds: int) -> None:
-        """Steers requests to a server. A load balancer that is down only slows the watch.
-
-        They enforce the limits (templates/haproxy/pools.cfg.j2), so these hold if the deploy is killed.
-        """
-        self._connections.map_hosts(
-            self._balancers,
-            lambda lb: MARKS.of(lb.suffix).run(
-                self._actions, lb, "prefer", host, seconds, seconds=STEER_TIMEOUT_SECONDS
-            ),
-        )
+    def _check(self, host: str) -> Future[list[str]]:
+        check = self._server.readiness if self._settings.bake_seconds else self._server.paths_when_ready
+        return in_background(check, host)
 
     # --- decisions -----------------------------------------------------------------------------------------
 
@@ -205,7 +182,7 @@ class Judge:
             return {}
         names = (", ".join(batch) or "the workers") if len(batch) <= 4 else f"{len(batch)} hosts"
         self._say(f"Watching {names} for {'up to ' * settings.bake_ends_early}{settings.bake_seconds} s")
-        pages = in_background(_problems, self._broken_pages, batch[:1])
+        pages = [in_background(self._server.pages, host) for host in batch[:1]]
         checks, warned = {host: self._checks[host] for host in batch}, threading.Event()
 
         def on_error(prolongs: bool) -> None:
@@ -217,7 +194,7 @@ class Judge:
                 )
 
         verdicts = self._analysis.watch(
-            batch, [pages, *checks.values()], is_last=is_last, stopping=self._stopping, on_error=on_error
+            batch, [*pages, *checks.values()], is_last=is_last, stopping=self._stopping, on_error=on_error
         )
         self.summaries = {name: f"{verdict.kind}: {verdict.summary}" for name, verdict in verdicts.items()}
         labels = {name: TASKS if name == TASKS else f"pool {name}" for name in verdicts}
@@ -227,35 +204,14 @@ class Judge:
             reasons = "; ".join(f"{labels[name]}: {verdicts[name].summary}" for name in worse)
             blamed = [*batch, *(self._tasks.switched if TASKS in worse else ())]
             return dict.fromkeys(blamed, f"it performs worse than the previous release: {reasons}")
-        if pages.done() and pages.result():
-            return dict.fromkeys(batch, "; ".join(pages.result()))
+        if broken := [problem for check in pages if check.done() for problem in check.result()]:
+            return dict.fromkeys(batch, "; ".join(broken))
         problems = {host: check.result() for host, check in checks.items() if check.done()}
         if not any(problems.values()):
             problems = self._probe(
                 batch, thoroughly=any(verdicts[p.name].kind != "good" for p in self._pools if batch)
             )
         return {host: "; ".join(lines) for host, lines in problems.items() if lines}
-
-    def _check(self, host: str) -> list[str]:
-        """Without a watch, each page must respond too."""
-        release = self._plan.target.id
-        if not self._settings.bake_seconds and not _problems(self._probes.probe, host, release):
-            return []
-        problems = _problems(self._probes.verify_release, host, release)
-        return (
-            problems
-            if problems or self._settings.bake_seconds
-            else _problems(self._probes.probe, host, release)
-        )
-
-    def _broken_pages(self, hosts: Sequence[str]) -> list[str]:
-        if not (hosts and self._pages_before):
-            return []
-        pages = visit.load_patiently(
-            lambda urls: self._probes.pages(hosts[0], {url: self._ports[url] for url in urls}),
-            list(self._ports),
-        )
-        return visit.regressions(self._pages_before, pages, self._application.checks)
 
     def _probe(self, batch: Sequence[str], *, thoroughly: bool) -> dict[str, list[str]]:
         """Checks that each server is still in its pools. `thoroughly`: also requests each path."""
@@ -267,26 +223,21 @@ class Judge:
                 host: [f"it is no longer in service in pool {listed(pools)}"]
                 for host, pools in missing.items()
             }
-        probes = {
-            host: in_background(_problems, self._probes.probe, host, self._plan.target.id) for host in batch
-        }
+        probes = {host: in_background(self._server.paths, host) for host in batch}
         problems = {host: probe.result() for host, probe in probes.items()}
         if not any(problems.values()):
             self._say("  INCONCLUSIVE: too few requests for a verdict, but the probes passed")
         return problems
 
-    def verify(self, servers: Collection[str], known: KnownWarnings | None = None) -> list[str]:
+    def verify(self, servers: Collection[str]) -> list[str]:
         """Returns the problems of each server, of each public address, and of the pages."""
         plan, servers = self._plan, [host for host in servers if host not in self._plan.held]
-        checks = {
-            host: self._checks.get(host) or in_background(self._check, host)
-            for host in servers
-            if self._pools
-        }
-        ready = self._application.health.ready
+        checks = {host: self._checks.get(host) or self._check(host) for host in servers if self._pools}
         self.stop_steering()
-        public = in_background(outside.check, self._inventory, ready, servers, plan.target.id, self._say)
-        pages = in_background(self._visit.after, self._say, known) if plan.operation == DEPLOY else None
+        public = in_background(
+            outside.check, self._inventory, self._ready, servers, plan.target.id, self._say
+        )
+        pages = in_background(self._visit.after, self._say, self._known) if plan.operation == DEPLOY else None
         problems = [
             f"{host}: {'; '.join(check.result())}" for host, check in checks.items() if check.result()
         ]
@@ -298,7 +249,7 @@ class Judge:
     def still_failing(self) -> list[str]:
         """Returns how the release in service fails. Earlier errors of requests excuse nothing here."""
         log, bounds = self._log, self._settings.bounds
-        if self._is_first and self._is_restored:
+        if self._plan.is_first and self._is_restored:
             return []
         if problems := self._visit.failing(reload=self._is_restored):
             return problems
@@ -338,13 +289,3 @@ class Judge:
         return per_second(
             request for request in self._log.read(max_age=POLL_SECONDS) if request.at > self._since
         )
-
-
-def _problems(probe: Callable[..., list[str]], *arguments: object) -> list[str]:
-    """It is a problem too if no load balancer can send the probe."""
-    try:
-        return probe(*arguments)
-    except FATAL:
-        raise
-    except FailedError as error:
-        return [error.message]

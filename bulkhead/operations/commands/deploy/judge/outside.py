@@ -1,32 +1,23 @@
-"""The external check: verifies that every server serves the new release through the public addresses."""
+"""The external check: verifies that each public address serves the new release."""
 
 from __future__ import annotations
 
 import http.client
 import ssl
-import time
 from collections.abc import Callable, Collection
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from operator import not_
 
 from bulkhead.cluster.waiting import poll_until
-from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Inventory
-from bulkhead.errors import FailedError
 from bulkhead.node.application import health
 from bulkhead.operations.commands.deploy.judge.background import in_background
-from bulkhead.operations.commands.deploy.plan import DeployPlan
 from bulkhead.operations.releases.store.local import RELEASE_ID
 from bulkhead.status.outside import Connection, ask, client_context, operator_headers, public_name
 
 DEADLINE_SECONDS = 60
-# The load balancer picks the server, amid users' requests, so reaching many servers takes longer.
-DEADLINE_SECONDS_PER_NODE = 2
 POLL_SECONDS = 0.25
-PROBES_AT_ONCE = 5  # sshd allows ten sessions on a connection
-NEXT_SECONDS = 0.05  # after a healthy response; short, because there may be hundreds of servers
 
 
 @dataclass(frozen=True)
@@ -37,55 +28,6 @@ class Page:
     problem: str
     server: str = ""  # this and `release` come from response headers, and are empty without them
     release: str = ""
-
-
-def prove(
-    inventory: Inventory,
-    application: Application,
-    plan: DeployPlan,
-    say: Callable[[str], None],
-    probe: Callable[[str, str], list[str]] | None = None,
-) -> None:
-    """Sends requests to each public address until every server has responded with the new release.
-
-    If the application's headers do not name the server, `probe` verifies each one from a load balancer.
-    """
-    public = _addresses(inventory, say)
-    if not public:
-        say("Skipped the external check: the inventory has no public address.")
-        return
-    context = client_context(inventory)
-    servers = {name for name, node in plan.nodes.items() if node.has_pools and name not in plan.held}
-    deadline = DEADLINE_SECONDS + DEADLINE_SECONDS_PER_NODE * len(servers)
-    is_anonymous = False
-    for address in public:
-        releases: dict[str, str] = {}
-        last_result = "no response"
-        expires = time.monotonic() + deadline
-        while not servers <= {name for name, release in releases.items() if release == plan.target.id}:
-            if time.monotonic() > expires:
-                missing = sorted(name for name in servers if releases.get(name) != plan.target.id)
-                raise FailedError(
-                    f"Not every server responded with release {plan.target.id} through {address} within "
-                    f"{deadline} s. Missing: {', '.join(missing)} ({last_result}).",
-                    hint="All hosts are switched and ready. Check the load balancers: bulkhead status",
-                )
-            pause = POLL_SECONDS
-            try:
-                page = get(inventory, address, application.health.ready, context)
-            except (OSError, http.client.HTTPException) as error:
-                last_result = f"{type(error).__name__}: {error}"
-            else:
-                last_result = page.problem or f"the last status was {page.status}"
-                if not page.problem and page.server not in plan.nodes:
-                    is_anonymous = True
-                    break
-                if not page.problem:
-                    releases[page.server] = page.release
-                    pause = NEXT_SECONDS
-            time.sleep(pause)  # not cluster/waiting.py, whose pauses are all the same
-    if is_anonymous and probe:
-        _probe_all(sorted(servers), plan.target.id, probe)
 
 
 def check(
@@ -121,16 +63,6 @@ def check(
         for address, check in checks.items()
         if (text := check.result())
     ]
-
-
-def _probe_all(servers: list[str], release: str, probe: Callable[[str, str], list[str]]) -> None:
-    with ThreadPoolExecutor(PROBES_AT_ONCE) as threads:
-        results = dict(zip(servers, threads.map(lambda host: probe(host, release), servers), strict=True))
-    if failures := [f"\n  {host}: {'; '.join(problems)}" for host, problems in results.items() if problems]:
-        raise FailedError(
-            f"Not every server responded with release {release}:{''.join(failures)}",
-            hint="All hosts are switched. Check them: bulkhead status",
-        )
 
 
 def _addresses(inventory: Inventory, say: Callable[[str], None]) -> list[str]:

@@ -32,7 +32,7 @@ class RequestLog:
         self.baseline: Sequence[Request] = ()
         self.switched: dict[str, float] = {}  # from when a server certainly runs the new release
 
-    def read_baseline(self, *, without: Collection[str]) -> None:
+    def read_baseline(self, without: Collection[str]) -> None:
         self.requests = self._of_application(self._traffic.start(BASELINE_SECONDS, self._since))
         self.baseline = [
             request
@@ -44,7 +44,8 @@ class RequestLog:
         self._own = (since, unix_now() + 0.1)  # a request is logged just after its response
 
     def switch(self, hosts: Collection[str], since: float) -> None:
-        self._counted_from = min(self._counted_from, unix_now())
+        if hosts:
+            self._counted_from = min(self._counted_from, unix_now())
         self._periods |= dict.fromkeys(hosts, (since, math.inf))
         self.switched = self.switched | dict.fromkeys(hosts, unix_now())
 

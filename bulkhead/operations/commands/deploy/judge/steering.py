@@ -1,36 +1,38 @@
-"""Steers a trickle of requests to the server that was switched last, so that its verdict comes sooner.
+"""Steers a trickle of requests to a switched server, so that its verdict comes sooner.
 
 The load balancers enforce the limits (templates/haproxy/pools.cfg.j2), so they hold if the deploy is killed.
 """
 
 from __future__ import annotations
 
-from bulkhead.operations.commands.deploy.judge.watch import IDLE_REQUESTS_PER_SECOND, TrafficWatch
-from bulkhead.operations.tiers.application.cluster import DeployCluster
+from collections.abc import Sequence
 
+from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.lock import Actions
+from bulkhead.config.inventory import Host
+from bulkhead.operations.tiers.app_servers.drain import MARKS
+
+TIMEOUT_SECONDS = 5
 # Of all pools together. A busier site needs no help, and could overload one server.
 MAX_REQUESTS_PER_SECOND = 10
 
 
 class Steering:
-    def __init__(self, cluster: DeployCluster, watch: TrafficWatch, seconds: int) -> None:
-        self._cluster, self._watch, self._seconds = cluster, watch, seconds
+    """A load balancer that is down only slows the watch."""
+
+    def __init__(self, balancers: Sequence[Host], connections: Connections, actions: Actions) -> None:
+        self._balancers, self._connections, self._actions = balancers, connections, actions
         self._host = ""
 
-    @property
-    def is_active(self) -> bool:
-        return bool(self._host)
-
-    def start(self, host: str) -> None:
-        is_light = IDLE_REQUESTS_PER_SECOND < sum(self._watch.rates().values()) <= MAX_REQUESTS_PER_SECOND
-        # After an error, the verdict needs the other servers' error rate as its baseline.
-        if is_light and not any(request.failed for request in self._watch.poll()):
-            self._host = host
-            self._cluster.prefer(host, self._seconds)
-        else:
-            self.stop()
+    def start(self, host: str, seconds: int) -> None:
+        self._host = host if seconds else ""
+        self._connections.map_hosts(
+            self._balancers,
+            lambda lb: MARKS.of(lb.suffix).run(
+                self._actions, lb, "prefer", host, seconds, seconds=TIMEOUT_SECONDS
+            ),
+        )
 
     def stop(self) -> None:
-        host, self._host = self._host, ""
-        if host:
-            self._cluster.prefer(host, 0)
+        if self._host:
+            self.start(self._host, 0)

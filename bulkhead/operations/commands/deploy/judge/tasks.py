@@ -23,7 +23,7 @@ class TaskLog:
         self._tasks: list[Task] = []
         self.switched: dict[str, tuple[str | None, float]] = {}  # each worker's release, and since when
 
-    def read_baseline(self, *, without: str | None) -> None:
+    def read_baseline(self, without: str | None) -> None:
         self._baseline = [task for task in self._runs.start(BASELINE_SECONDS) if task.release != without]
 
     def switch(self, releases: Mapping[str, str | None]) -> None:

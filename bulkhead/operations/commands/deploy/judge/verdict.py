@@ -36,31 +36,30 @@ class Verdict:
     summary: str
     errors: int = 0  # of the switched servers
     requests: int = 0  # that users sent to them
-    is_suspect: bool = False  # only they have errors, but there are too few requests to decide
+    is_suspect: bool = False  # the baseline has no errors, and there are too few requests to decide
 
 
 def judge(
     new: Sequence[Request],
-    rest: Sequence[Request],
+    before: Sequence[Request],
     bounds: Bounds,
-    spared: tuple[int, int] = (0, 0),
+    retried: int = 0,
     timed: Sequence[Request] | None = None,
 ) -> Verdict:
     """Judges the switched servers of one pool.
 
-    `rest`: the baseline. It has the other servers' requests at the same time, or all requests from before the
-    deploy. `spared`: the failed requests that HAProxy retried on another server, for the switched servers and
-    for the others.
+    `before`: the baseline. `retried`: their failed requests that HAProxy retried on another server. `timed`:
+    the baseline for latency, if it is another one.
     """
-    errors = sum(request.failed for request in new) + spared[0]
-    rest_errors = sum(request.failed for request in rest) + spared[1]
-    total, rest_total = len(new) + spared[0], len(rest) + spared[1]
-    baseline = rest_errors / rest_total if rest_total else 0.0
+    timed = before if timed is None else timed
+    errors, total = sum(request.failed for request in new) + retried, len(new) + retried
+    earlier_errors = sum(request.failed for request in before)
+    baseline = earlier_errors / len(before) if before else 0.0
     allowed = min(1.0, baseline + bounds.error_share)
     summary = (
         _failures(errors, total)
-        + (f", {spared[0]} of them retried on another server" if spared[0] else "")
-        + (f"; baseline: {_failures(rest_errors, rest_total)}" if rest else "")
+        + (f", {retried} of them retried on another server" if retried else "")
+        + (f"; baseline: {_failures(earlier_errors, len(before))}" if before else "")
     )
     # Checked before the sample size: many errors in few requests are proof enough, and waiting hurts users.
     if errors >= LEAST_ERRORS and tail(errors, total, allowed) < CHANCE:
@@ -70,15 +69,15 @@ def judge(
             "inconclusive",
             f"a verdict needs {bounds.least_requests} requests; {summary}",
             errors,
-            is_suspect=bool(errors and not rest_errors),
+            is_suspect=bool(errors and not earlier_errors),
         )
-    slow = _slower(new, rest if timed is None else timed, bounds.latency_factor)
+    slow = _slower(new, timed, bounds.latency_factor)
     if slow:
         return Verdict("worse", slow)
     if errors > bounds.error_share * total:
         # Not clearly worse than the baseline, but too many errors for a good release.
         return Verdict("inconclusive", summary, errors)
-    compared = "" if (rest if timed is None else timed) else "; no baseline for latency"
+    compared = "" if timed else "; no baseline for latency"
     return Verdict("good", f"{summary}{compared}", errors)
 
 
