@@ -121,18 +121,11 @@ def about(entry: Entry) -> str:
 
 
 def again(entries: Sequence[Entry]) -> str:
-    """The command that finishes an interrupted operation."""
+    """The command that finishes an interrupted operation, other than a deploy or rollback."""
     first = entries[0]
     command_line = CommandLine(str(first.get("application", "")))
-    before = first.get("before")
-    if before and not any(before.values()):
-        return command_line("deploy")  # the first release: a rollback is not possible
-    if first["operation"] == "rollback" or any(entry["event"] == "rolling back" for entry in entries):
-        return command_line("rollback")
     if str(first["operation"]).startswith("drill "):
         return "bulkhead drill heal"
-    if first["operation"] in ROLLOUTS:
-        return f"{command_line('rollback')}   # or continue it: {command_line('deploy', '--resume')}"
     if first["operation"] in ("patch", "recover") or first.get("restore", {}).get("recovers"):
         return str(first.get("command", "bulkhead recover"))
     if first["operation"] == RESTORE:
@@ -175,8 +168,21 @@ class Left:
     steps: str  # "step 3 of 7", the last one that started
     going_back: bool = False  # it was rolling hosts back
     waits: bool = False  # an operator must continue it or roll it back
-    again: str = ""  # the command that finishes it
+    application: str = ""  # if commands need --app
+    keeps_release: bool = False  # it changed only the settings
     finished: bool = False  # the application's command after the deploy has run
+
+    def again(self, *options: str) -> str:
+        """The command that finishes it."""
+        command_line = CommandLine(self.application)
+        if self.keeps_release:
+            return command_line("settings.apply", *options)
+        rollback, resume = command_line("rollback", *options), command_line("deploy", "--resume", *options)
+        if self.before and not any(self.before.values()):
+            return command_line("deploy", *options)  # the first release: a rollback is not possible
+        if self.operation == "rollback" or self.going_back:
+            return rollback
+        return f"{rollback}   # or continue it: {resume}"
 
 
 def of_application(operations: Iterable[Sequence[Entry]], suffix: str) -> list[list[Entry]]:
@@ -215,7 +221,8 @@ def left_by(operations: Sequence[Sequence[Entry]]) -> Left | None:
         steps=f"step {reached['step']} of {reached['steps']}" if reached else "its first step",
         going_back=any(entry["event"] == "rolling back" for entry in entries),
         waits=is_open and (last.get("result") in (None, *LEFT_OPEN) or has_switched),
-        again=again(entries),
+        application=str(first.get("application", "")),
+        keeps_release=bool(first.get("keeps_release")),
         finished=any(entry["event"] == "finished" for entry in entries) or bool(first.get("finished")),
     )
 

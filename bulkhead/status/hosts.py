@@ -91,10 +91,11 @@ def releases(judge: Judge) -> tuple[Releases, ...]:
             f"{release or 'none'} on {', '.join(row.host for row in rows if row.current == release)}"
             for release in sorted(current, key=str)
         )
-        rollback, releases = judge.command_line("rollback"), judge.command_line("releases")
+        skip = operations.skip_option(judge)
+        rollback, releases = judge.command_line("rollback", *skip), judge.command_line("releases")
         hint = f"{rollback}   # or choose a release for all: {releases}"
         if len(live := current - {None}) == 1:  # the others are new or rebuilt
-            hint = judge.command_line("deploy", str(live.pop()))
+            hint = judge.command_line("deploy", str(live.pop()), *skip)
         judge.report(Code.release_mismatch, judge.environment, f"hosts run different releases: {hosts}", hint)
     return tuple(rows)
 

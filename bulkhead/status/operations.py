@@ -63,8 +63,15 @@ def _report_rollout(judge: Judge, left: history.Left) -> None:
         Code.deploy_interrupted,
         left.release,
         f"the {left.operation} of {left.release} by {left.by} ({_minute(left.at)}) stopped at {left.steps}",
-        left.again,
+        left.again(*skip_option(judge)),
     )
+
+
+def skip_option(judge: Judge) -> list[str]:
+    """What a deploy or rollback needs while some of its hosts are down."""
+    nodes = (*judge.nodes("app_servers"), *judge.nodes("workers"))
+    down = sorted({node.host for node in nodes if node.unreachable is not None})
+    return ["--skip", ",".join(down)] if down and judge.reached("app_servers") else []
 
 
 def _minute(at: str) -> str:

@@ -162,7 +162,7 @@ def test_deploy_of_another_application_does_not_close_an_interrupted_one():
     assert not history.left_by(history.of_application(operations, "")).open
     left = history.left_by(history.of_application(operations, "-blog"))
     assert left.open
-    assert left.again.startswith("bulkhead rollback --app blog")
+    assert left.again().startswith("bulkhead rollback --app blog")
 
 
 def test_status_reports_hosts_once_and_pools_by_application():

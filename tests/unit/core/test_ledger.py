@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_fakes import TIERS, all_servers, facts, statistics, tiers
+from cluster_fakes import TIERS, all_servers, facts, gone, statistics, tiers
 from finding_checks import codes, finding
 from rich.console import Console
 
@@ -203,12 +203,14 @@ def test_interrupted_deploy_shows_its_progress() -> None:
     start = {**BEGAN, "operation": "deploy", "release": "abc", "step": 0, "steps": 7}
     entries = [start, {**start, "event": "drained", "host": "app1", "release": None, "step": 3}]
     assert history.operation(entries, running=False).reached == "step 3 of 7"
-    assert history.again([start]) == "bulkhead rollback   # or continue it: bulkhead deploy --resume"
+    assert (left := history.left_by([entries]))
+    assert left.again() == "bulkhead rollback   # or continue it: bulkhead deploy --resume"
 
 
 def test_first_deploy_offers_no_rollback() -> None:
     first = {**BEGAN, "operation": "deploy", "release": "abc", "before": {"app1": None}}
-    assert history.again([first, {**first, "event": "rolling back"}]) == "bulkhead deploy"
+    assert (left := history.left_by([[first, {**first, "event": "rolling back"}]]))
+    assert left.again() == "bulkhead deploy"
 
 
 # --- on bulkhead status -------------------------------------------------------------------------------------
@@ -269,15 +271,51 @@ def test_status_reports_a_held_deploy(result: str, open_: bool) -> None:
 
 
 DEPLOY = {**BEGAN, "operation": "deploy", "release": "abc", "step": 3, "steps": 7}
-DRAINED = [{**DEPLOY, "event": "draining", "host": "app2", "pools": ["web", "api"]}]
+SWITCHING = {**DEPLOY, "event": "switching", "hosts": ["app2"]}
+DRAINING = {**DEPLOY, "event": "draining", "host": "app2", "pools": ["web", "api"]}  # up to 0.5.0
 BACK = {**DEPLOY, "event": "rolling back"}
 FAILED = {**DEPLOY, "event": "ended", "result": "FailedError", "seconds": 9.0}
 
 
-def with_app2_drained(operations: list[list[dict[str, Any]]], lock: dict[str, Any] | None = None) -> View:
-    """The status while both load balancers have app2 drained in both pools."""
+def after(
+    operations: list[list[dict[str, Any]]], lock: dict[str, Any] | None = None, **nodes: HostFacts
+) -> View:
     part = {"lock": lock or {}, "operations": list(enumerate(operations, start=8))}
     node = parse_node("db2", {"parts": {"operations": part}, "errors": {}})
+    db2 = replace(facts(TIERS).nodes["db2"], operations=node.operations)
+    return view(tiers(), facts(TIERS, db2=db2, **nodes))
+
+
+@pytest.mark.parametrize(
+    ("entries", "again"),
+    [
+        ([DEPLOY, SWITCHING], "bulkhead rollback{0}   # or continue it: bulkhead deploy --resume{0}"),
+        ([DEPLOY, SWITCHING, BACK, FAILED], "bulkhead rollback{}"),
+        ([DEPLOY, DRAINING, BACK, FAILED], "bulkhead rollback{}"),
+        ([{**DEPLOY, "keeps_release": True}, SWITCHING], "bulkhead settings.apply{}"),
+    ],
+)
+def test_hint_for_an_unfinished_deploy_skips_dead_hosts(entries: list[dict[str, Any]], again: str) -> None:
+    report = after([entries])
+    assert codes(report) == [("deploy_interrupted", "abc")]
+    values = ("ann@laptop", "2026-11-23 04:00 UTC", "step 3 of 7")
+    assert finding(report, "deploy_interrupted", "abc", *values).hint == again.format("")
+    report = after([entries], app2=gone("app2"))
+    assert finding(report, "deploy_interrupted", "abc").hint == again.format(" --skip app2")
+
+
+def test_unfinished_deploy_is_reported_after_later_operations() -> None:
+    undrain = {**BEGAN, "operation": "undrain", "host": "app2", "pools": ["web", "api"]}
+    finish = {**undrain, "event": "ended", "result": "done", "seconds": 1.0}
+    report = after([[DEPLOY, SWITCHING, BACK, FAILED], [undrain, finish]])
+    assert codes(report) == [("deploy_interrupted", "abc")]
+
+
+def test_running_deploy_is_no_finding() -> None:
+    assert after([[DEPLOY, SWITCHING]], lock_answer("deploy", revision=8)).findings == ()
+
+
+def test_an_operators_drain_is_one_finding_for_all_pools() -> None:
     drained = statistics(
         [
             replace(server, drained=server.name == "app2" and server.backend.startswith("pool_"))
@@ -285,39 +323,7 @@ def with_app2_drained(operations: list[list[dict[str, Any]]], lock: dict[str, An
         ]
     )
     well = facts(TIERS).nodes
-    nodes = {name: replace(well[name], haproxy=drained) for name in TIERS["load_balancers"]}
-    db2 = replace(well["db2"], operations=node.operations)
-    return view(tiers(), facts(TIERS, db2=db2, **nodes))
-
-
-@pytest.mark.parametrize(
-    ("entries", "again"),
-    [
-        ([DEPLOY, *DRAINED], "bulkhead rollback   # or continue it: bulkhead deploy --resume"),
-        ([DEPLOY, *DRAINED, BACK, FAILED], "bulkhead rollback"),
-    ],
-)
-def test_drains_left_by_a_deploy_are_part_of_its_finding(entries: list[dict[str, Any]], again: str) -> None:
-    report = with_app2_drained([entries])
-    assert codes(report) == [("deploy_interrupted", "abc")]
-    values = ("ann@laptop", "2026-11-23 04:00 UTC", "step 3 of 7", "app2")
-    assert finding(report, "deploy_interrupted", "abc", *values).hint == again
-
-
-def test_unfinished_deploy_is_reported_after_later_operations() -> None:
-    undrain = {**BEGAN, "operation": "undrain", "host": "app2", "pools": ["web", "api"]}
-    finish = {**undrain, "event": "ended", "result": "done", "seconds": 1.0}
-    found = with_app2_drained([[DEPLOY, *DRAINED, BACK, FAILED], [undrain, finish]])
-    # It was drained again later with no ledger entry, so the drain counts as an operator's.
-    assert [problem.hint for problem in found.findings] == ["bulkhead rollback", "bulkhead undrain app2"]
-
-
-def test_drains_of_a_running_deploy_are_not_findings() -> None:
-    assert with_app2_drained([[DEPLOY, *DRAINED]], lock_answer("deploy", revision=8)).findings == ()
-
-
-def test_an_operators_drain_is_one_finding_for_all_pools() -> None:
-    report = with_app2_drained([])
+    report = after([], **{name: replace(well[name], haproxy=drained) for name in TIERS["load_balancers"]})
     assert codes(report) == [("server_drained", "app2")]
     assert finding(report, "server_drained", "app2", "web and api").hint == "bulkhead undrain app2"
 

@@ -38,7 +38,7 @@ def test_ledger_lists_each_operation_with_its_result(directory):
 @both_formats
 def test_killed_deploy_can_be_resumed_or_rolled_back(directory):
     left = history.left_by(ledger(directory))
-    assert (left.made, left.migrated, left.options) == ({("app2", "web")}, True, {"bake": 0})
+    assert (left.migrated, left.options) == (True, {"bake": 0})
     assert resume.to_resume(left).release == NEW
     assert resume.release_before(ledger(directory), []) == OLD
 

@@ -68,6 +68,8 @@ class Marker:
             for name, node in plan.nodes.items()
             if node.missed and (name in failed or release != plan.target.id)
         }
+        if release != plan.target.id:  # a new host would keep the failed release
+            missed |= {name for name, node in plan.nodes.items() if release not in node.sha256}
         sources = [
             node
             for name, node in plan.nodes.items()

@@ -71,6 +71,28 @@ class DeployPlan:
     def is_first(self) -> bool:
         return not any(self.before.values())
 
+    @property
+    def live(self) -> str | None:
+        """The release that served before, if the hosts agree on one."""
+        releases = set(filter(None, self.before.values()))
+        return releases.pop() if len(releases) == 1 else None
+
+    @property
+    def is_reversible(self) -> bool:
+        """Whether a failure returns any host to another release, or to other settings."""
+        return self.operation == DEPLOY and any(
+            self.fallback(host) not in (None, self.target.id) or node.changed_settings
+            for host, node in self.nodes.items()
+        )
+
+    @property
+    def switched_earlier(self) -> list[str]:
+        """The hosts where an unfinished deploy's release is current."""
+        nodes = self.nodes.items()
+        return [
+            host for host, node in nodes if node.current and self.fallback(host) not in (None, node.current)
+        ]
+
     def fallback(self, host: str) -> str | None:
         """Returns the release that the host returns to if the deploy fails, or None if it has none."""
         release = self.before.get(host)
@@ -122,8 +144,9 @@ def make_plan(
         is_current = node.current == target.id and node.sha256.get(target.id) == target.sha256
         return is_current and node.consistent and not node.changed_settings
 
-    # Drained servers go last: they get no requests, so they are useless as a canary.
-    todo = sorted((node for node in nodes.values() if not is_done(node)), key=lambda node: node.host in held)
+    todo = [node for node in nodes.values() if not is_done(node)]
+    # Last: a drained server gets no requests, and one without a release cannot switch back.
+    todo.sort(key=lambda node: (node.host in held, not node.current))
     if not any(node.current for node in todo):  # they serve no users yet
         batches = at_once = "100%"
     servers = _server_batches([node.host for node in todo if node.has_pools], batches)

@@ -46,6 +46,7 @@ class Preparation:
     plan: DeployPlan
     settings: Settings
     options: Mapping[str, Any]  # from the command line, or from the resumed deploy's
+    skipped: Sequence[str]  # with --skip, of any tier
     resumed: bool
     from_work_tree: bool  # the release was built from the current source
     unfinished: history.Left | None  # the interrupted operation that this one follows
@@ -129,6 +130,7 @@ class Preparation:
             "options": {name: value for name, value in self.options.items() if value is not None},
             "migrated": bool(last and last.migrated and last.release == plan.target.id),
             "finished": bool(last and last.finished and last.release == plan.target.id),
+            "keeps_release": plan.keeps_release,
             "steps": plan.steps,
             "step": 0,
         }
@@ -167,10 +169,10 @@ def prepare(
     known = KnownWarnings(operations, inventory.command_line)
     nodes = {host: node.settled() for host, node in cluster_facts.nodes.items()}
     options = dict(request.options or {}) | ({"no_migrate": True} if request.keeps_release else {})
-    operation = request.operation
+    operation, keeps_release = request.operation, request.keeps_release
     if request.resume:
         last = resume.to_resume(last, inventory.command_line)
-        operation = last.operation
+        operation, keeps_release = last.operation, last.keeps_release
         options = {**last.options, **{name: value for name, value in options.items() if value is not None}}
     unfinished = last if last is not None and last.open else None
     settings = settings_of(inventory, options)
@@ -228,7 +230,7 @@ def prepare(
         migrate=() if operation == ROLLBACK or migrated else (application.migrate or ()),
         held={host for host, _ in cluster_facts.drained},
         lost=cluster_facts.lost,
-        before=resume.inherited(last, operation, target.id),
+        before=None if request.keeps_release else resume.inherited(last, operation, target.id),
         ran=resume.ran_since(operations, target.id if operation == ROLLBACK else None),
         after=after,
         owes_after=owed,
@@ -239,9 +241,10 @@ def prepare(
         application=application,
         cluster=cluster,
         facts=cluster_facts,
-        plan=replace(plan, command_line=inventory.command_line, keeps_release=request.keeps_release),
+        plan=replace(plan, command_line=inventory.command_line, keeps_release=keeps_release),
         settings=settings,
         options=options,
+        skipped=skipped,
         resumed=request.resume,
         from_work_tree=not request.release and not request.resume,
         unfinished=unfinished,

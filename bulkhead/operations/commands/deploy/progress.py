@@ -8,8 +8,8 @@ from typing import Any
 
 from bulkhead.cluster.ledger import Record
 from bulkhead.cluster.traffic import unix_now
-from bulkhead.errors import FATAL, Error
-from bulkhead.operations.commands.deploy.plan import ROLLBACK, DeployPlan
+from bulkhead.errors import FATAL, Error, UnreachableError
+from bulkhead.operations.commands.deploy.plan import DEPLOY, DeployPlan
 from bulkhead.operations.commands.deploy.timeline import STATES, Event
 from bulkhead.terminal.live import View
 
@@ -23,8 +23,11 @@ class Progress:
         self.step = 0
         self.events: list[Event] = []
         self.started: list[str] = []  # hosts that run both releases
-        self.switched: list[str] = []  # servers whose requests go to the new one
+        # Servers whose requests go to the new one.
+        self.switched = [host for host in plan.switched_earlier if plan.nodes[host].has_pools]
         self.failed: dict[str, str] = dict(plan.lost)  # with the reason
+        self.rejected: set[str] = set()  # those of them that the canary analysis has failed
+        self.down = {*plan.skipped, *plan.lost}
         self.problems: list[str] = []  # of the release, not of one host
         self.stranded: dict[str, str] = {}  # hosts that could not roll back, with the reason
         self.left_out: list[str] = []  # they catch up when they return
@@ -58,9 +61,18 @@ class Progress:
 
     def succeeded(self, results: Mapping[str, object]) -> list[str]:
         """Returns the hosts whose result is no error, and records the others as failed."""
-        for host, reason in reasons(results).items():
+        for host, reason in self.reasons(results).items():
             self.fail(host, reason)
         return self.sound(results)
+
+    def reasons(self, results: Mapping[str, object]) -> dict[str, str]:
+        """Returns the reason of each error. Raises one that must end the operation."""
+        for result in results.values():
+            if isinstance(result, FATAL):
+                raise result
+        self.down -= results.keys()
+        self.down |= {host for host, result in results.items() if isinstance(result, UnreachableError)}
+        return {host: result.reason for host, result in results.items() if isinstance(result, Error)}
 
     # --- parts of the final message ------------------------------------------------------------------------
 
@@ -73,9 +85,10 @@ class Progress:
         return "".join(f"\n  {line}" for line in (*causes, *self.problems))
 
     def command(self, *arguments: str) -> str:
-        """A command that works now: it skips the hosts that are down."""
-        down = sorted({*self.plan.skipped, *self.plan.lost, *self.left_out})
-        return self.plan.command_line(*arguments, *(["--skip", ",".join(down)] if down else []))
+        """A command that works now: it skips the hosts that are down, unless no server would remain."""
+        has_server = any(node.has_pools and host not in self.down for host, node in self.plan.nodes.items())
+        skip = ["--skip", ",".join(sorted(self.down))] if self.down and has_server else []
+        return self.plan.command_line(*arguments, *skip)
 
     @property
     def retry(self) -> str:
@@ -84,16 +97,27 @@ class Progress:
 
     @property
     def resume(self) -> str:
-        return self.retry if self.plan.operation == ROLLBACK else self.command("deploy", "--resume")
+        is_deploy = self.plan.operation == DEPLOY and not self.plan.keeps_release
+        return self.command("deploy", "--resume") if is_deploy else self.retry
 
     @property
-    def resume_or_roll_back(self) -> str:
-        return f"To continue: {self.resume}. To roll back: {self.command('rollback')}"
+    def or_roll_back(self) -> str:
+        """The end of a hint, if `bulkhead rollback` would undo this operation."""
+        plan = self.plan
+        has_earlier = plan.operation == DEPLOY and set(plan.before.values()) - {None, plan.target.id}
+        return f". To roll back: {self.command('rollback')}" if has_earlier else ""
 
-    def out_of_service(self, *, has_new_settings: bool = False) -> str:
-        """Returns a line for each host that is out of service, with the command that restores it."""
+    def not_rolled_back(self) -> str:
+        """Returns a line for each host that could not roll back, and will not catch up by itself."""
+        hosts = (host for host in self.stranded if host not in self.left_out)
+        return "".join(f"\n  {host} could not roll back: {self.stranded[host]}" for host in hosts)
+
+    def out_of_service(self, *, is_live: bool = True) -> str:
+        """Returns a line for each host that is out of service, with the command that restores it.
+
+        `is_live`: the others have the new release and settings."""
         outlook = "When it reaches the others, it catches up before it serves again."
-        if has_new_settings:
+        if is_live and any(node.changed_settings for node in self.plan.nodes.values()):
             outlook = "It lacks the new settings. When it is back, run: bulkhead converge"
         lines = [f"Left out {host}. {outlook}" for host in self.left_out]
         lines += [
@@ -102,14 +126,6 @@ class Progress:
             for host in sorted(self.plan.held)
         ]
         return "".join(f"\n  {line}" for line in lines)
-
-
-def reasons(results: Mapping[str, object]) -> dict[str, str]:
-    """Returns the reason of each error. Raises one that must end the operation."""
-    for result in results.values():
-        if isinstance(result, FATAL):
-            raise result
-    return {host: result.reason for host, result in results.items() if isinstance(result, Error)}
 
 
 def names(hosts: Sequence[str]) -> str:

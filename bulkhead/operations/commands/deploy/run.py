@@ -3,29 +3,23 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
 from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.traffic import unix_now
 from bulkhead.config.description.forms import GitRef
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.schema import Model, problems_with
-from bulkhead.errors import (
-    Error,
-    PartialError,
-    SettingsError,
-    escaped,
-)
+from bulkhead.errors import Error, PartialError, SettingsError, escaped
 from bulkhead.operations.commands.deploy import certificates, left_out, prune
 from bulkhead.operations.commands.deploy.judge.judge import Judge
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan
 from bulkhead.operations.commands.deploy.prepare import Preparation, prepare
-from bulkhead.operations.commands.deploy.progress import (
-    Progress,
-)
+from bulkhead.operations.commands.deploy.progress import Progress
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.rollout import Rollout
 from bulkhead.operations.commands.deploy.settings import settings_of
@@ -75,34 +69,14 @@ def operate(
                 release=plan.target.id,
             )
             if not request.dry_run:
-                _wrap_up(operation, connections, plan, skipped)
+                _wrap_up(operation, connections, prepared)
             return
         prepared.require_sound()
         for line in prepared.lines(connections):
             say_line(line)
-        if not operation.confirm(_question(plan, inventory.environment_name)):
-            return
-        judge = Judge(
-            prepared.inventory,
-            connections,
-            actions,
-            prepared.application,
-            plan,
-            prepared.settings,
-            since=began,
-        )
-        try:
-            rollout = _act(
-                operation, prepared, judge, live.View(list(plan.nodes), say=say, as_json=request.as_json)
-            )
-        except PartialError:  # the release is live
-            live_release.record(inventory, connections, plan.target.id, say_line)
-            raise
-        if plan.is_first and not skipped and prepared.application.queues and inventory.hosts("workers"):
-            wait_counted(RealWorkerCluster(inventory, connections, actions))  # or `status` reports an outage
-        _wrap_up(operation, connections, plan, skipped)
-        prune.here(store_of(inventory), prune.spared(plan), prepared.settings.keep_releases, say_line)
-        _conclude(rollout, unix_now() - began, say_line)
+        if operation.confirm(_question(plan, inventory.environment_name)):
+            view = live.View(list(plan.nodes), say=say, as_json=request.as_json)
+            _act(operation, connections, actions, prepared, view, began)
 
 
 def _require_valid(inventory: Inventory, request: DeployRequest) -> None:
@@ -122,7 +96,7 @@ def _require_valid(inventory: Inventory, request: DeployRequest) -> None:
 def _name(request: DeployRequest) -> str:
     if request.keeps_release:
         return "settings.apply"
-    return " ".join(filter(None, [request.operation, request.release, request.resume and "--resume"]))
+    return " ".join(filter(None, [request.operation, request.release, "--resume" * request.resume]))
 
 
 def _question(plan: DeployPlan, environment: str) -> str:
@@ -133,57 +107,66 @@ def _question(plan: DeployPlan, environment: str) -> str:
     return f"Roll back {environment} to {plan.target.id}?"
 
 
-def _act(operation: Operation, prepared: Preparation, judge: Judge, view: live.View) -> Rollout:
-    plan, started = prepared.plan, unix_now()
+def _act(
+    operation: Operation,
+    connections: Connections,
+    actions: Actions,
+    prepared: Preparation,
+    view: live.View,
+    began: float,
+) -> None:
+    inventory, plan, settings, say = operation.inventory, prepared.plan, prepared.settings, operation.say
+    judge = Judge(
+        prepared.inventory,
+        connections,
+        actions,
+        prepared.application,
+        plan,
+        settings,
+        since=began,
+        known=prepared.known,
+    )
+    started = unix_now()
     with (
         stoppable(view.say) as stopping,
         operation.record(**prepared.entry()) as record,
         prepared.known.recorded(record),
-        view,
-        judge.following(view.say, view.traffic, stopping),
     ):
         progress = Progress(plan, view, record)
-        rollout = Rollout(
-            plan, prepared.settings, prepared.cluster, judge, progress, stopping, prepared.marker
-        )
+        rollout = Rollout(plan, settings, prepared.cluster, judge, progress, stopping, prepared.marker)
         try:
-            rollout.run()
+            with view, judge.following(view.say, view.traffic, stopping):
+                rollout.run()
+        except PartialError:  # the release is live
+            live_release.record(inventory, connections, plan.target.id, say)
+            raise
         finally:
-            _draw(operation.inventory, progress, judge, started)
-    return rollout
+            _draw(inventory, progress, judge, started)
+        if plan.is_first and not plan.skipped and prepared.application.queues and inventory.hosts("workers"):
+            wait_counted(RealWorkerCluster(inventory, connections, actions))  # or `status` reports an outage
+        _wrap_up(operation, connections, prepared)
+        prune.here(store_of(inventory), prune.spared(plan), settings.keep_releases, say)
+        rollout.require_working()  # last, when it has had the most requests
+    say(f"{_outcome(plan)} in {unix_now() - began:.0f} s.{progress.out_of_service()}")
+    if summary := judge.summary():
+        say(summary)
 
 
-def _wrap_up(
-    operation: Operation, connections: Connections, plan: DeployPlan, skipped: Sequence[str]
-) -> None:
+def _wrap_up(operation: Operation, connections: Connections, prepared: Preparation) -> None:
     """Also after a deploy that changed nothing."""
-    inventory = operation.inventory
+    inventory, plan, say = operation.inventory, prepared.plan, operation.say
     with ThreadPoolExecutor(1) as background:
-        recorded = background.submit(
-            live_release.record, inventory, connections, plan.target.id, operation.say
-        )
+        recorded = background.submit(live_release.record, inventory, connections, plan.target.id, say)
         if plan.operation == DEPLOY:
-            certificates.renew(inventory.cluster, connections, skipped, operation.say)
+            certificates.renew(inventory.cluster, connections, prepared.skipped, say)
     recorded.result()
 
 
-def _conclude(rollout: Rollout, seconds: float, say: Say) -> None:
-    """Raises PartialError if the release that is now live fails."""
-    plan, judge = rollout.plan, rollout.judge
-    if problems := [*rollout.progress.problems, *judge.still_failing()]:
-        details = "".join(f"\n  {problem}" for problem in problems)
-        raise PartialError(
-            f"Release {plan.target.id} is live, but it fails:{details}{rollout.out_of_service()}"
-            f"\n  {judge.summary()}",
-            hint="See why with `bulkhead logs --errors`. Then deploy a fix, or another release from: "
-            + plan.command_line("releases"),
-        )
-    outcome = "Rolled back to {} on" if plan.operation == ROLLBACK else "Deployed {} to"
-    outcome = "Restarted {} on" if plan.keeps_release else outcome
-    hosts = plural(len(plan.nodes), "host")
-    say(f"{outcome.format(plan.target.id)} {hosts} in {seconds:.0f} s.{rollout.out_of_service()}")
-    if summary := judge.summary():
-        say(summary)
+def _outcome(plan: DeployPlan) -> str:
+    release, hosts = plan.target.id, plural(len(plan.nodes), "host")
+    if plan.operation == ROLLBACK:
+        return f"Rolled back to {release} on {hosts}"
+    return f"Restarted {release} on {hosts}" if plan.keeps_release else f"Deployed {release} to {hosts}"
 
 
 def _draw(inventory: Inventory, progress: Progress, judge: Judge, started: float) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
@@ -13,7 +13,7 @@ from bulkhead.config.description.application import Application
 from bulkhead.config.description.background import services_of
 from bulkhead.config.description.own_settings import Settings
 from bulkhead.config.inventory import Host, Inventory
-from bulkhead.errors import FATAL, Error, HostError
+from bulkhead.errors import FATAL, Error, HostError, UnreachableError
 from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.manifest import Release, Say
 from bulkhead.operations.releases.program import START_DEADLINE_SECONDS, call
@@ -36,36 +36,6 @@ CHECK_SECONDS = 180  # more than the program's own limit
 
 
 Results = Mapping[str, str | Error]  # each host's output
-
-
-class DeployCluster(Protocol):
-    """The application hosts and load balancers that a deploy acts on. Tests use a fake."""
-
-    def send(self, hosts: Sequence[str], say: Say = print) -> Mapping[str, Error | None]: ...
-
-    def configure(self, hosts: Sequence[str], release: str) -> Results: ...
-
-    def check(self, host: str, release: str, say: Callable[[str], None]) -> None: ...
-
-    def migrate(self, host: str, release: str) -> str: ...
-
-    def after(self, host: str, release: str, command: Sequence[str]) -> str: ...
-
-    def start(
-        self, parts: Mapping[str, Sequence[str]], target: Target, fallbacks: Mapping[str, str | None]
-    ) -> Results: ...
-
-    def flip(self, hosts: Sequence[str], release: str, part: str) -> Results: ...
-
-    def wait_in_service(self, hosts: Sequence[str]) -> Mapping[str, str]: ...
-
-    def stop_old(self, hosts: Sequence[str], release: str, parts: Sequence[str]) -> Results: ...
-
-    def finish(self, hosts: Sequence[str], release: str, keep: int, spare: Sequence[str]) -> Results: ...
-
-    def revert(self, releases: Mapping[str, str | None], parts: Sequence[str]) -> Results: ...
-
-    def lease(self, hosts: Sequence[str], change: str) -> Results: ...
 
 
 class RealDeployCluster(RealPools):
@@ -155,7 +125,7 @@ class RealDeployCluster(RealPools):
                 report = json.loads(
                     call(self._actions, inventory.host(host), command, CHECK_SECONDS, request)
                 )
-            except FATAL:
+            except (*FATAL, UnreachableError):
                 raise
             except HostError as error:
                 report = {"problems": [{"check": "load", "setting": "", "message": error.reason}]}

@@ -39,7 +39,8 @@ class AppNode:
 
     def settled(self) -> AppNode:
         """The host as it will be when it has ended its unfinished switch, which every deploy does first."""
-        return replace(self, current=self.settles_on) if self.unfinished and not self.missed else self
+        settles = self.settles_on in self.sha256 and not self.missed
+        return replace(self, current=self.settles_on) if settles else self
 
 
 @dataclass(frozen=True)
