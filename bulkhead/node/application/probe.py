@@ -7,6 +7,7 @@ import pathlib
 from typing import Any
 
 from bulkhead.node import launch
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.probes.busy import busy as busy
 from bulkhead.node.probing import Settings, output
 
@@ -21,8 +22,14 @@ def volume_backups(_settings: Settings) -> dict[str, Any] | None:
     return {file.stem: json.loads(file.read_text()) for file in files if not file.name.startswith(".")}
 
 
-def release(_settings: Settings) -> Any:
-    program = RELEASE_PROGRAM + _settings.get("suffix", "")
-    if not pathlib.Path(program).exists():
+def release(settings: Settings) -> Any:
+    """The output of `release list`."""
+    suffix = settings.get("suffix", "")
+    if not pathlib.Path(RELEASE_PROGRAM + suffix).exists():
         raise RuntimeError("this host was never converged as an application server or a worker")
-    return json.loads(output(*launch.command(program), "list"))
+    if suffix != SUFFIX:  # the program's modules fix their application's paths when they are imported
+        return json.loads(output(*launch.command(RELEASE_PROGRAM + suffix), "list"))
+    from bulkhead.node.release import host
+    from bulkhead.node.release.listing import listing
+
+    return json.loads(json.dumps(listing(host.load()), sort_keys=True))

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
-from bulkhead.node import launch
-from bulkhead.node.instance import SUFFIX
-from bulkhead.node.probing import Settings, output
+from bulkhead.node.caches.valkey_member import clients, settings_of, status
+from bulkhead.node.probing import Settings
 
 
-def cache(_settings: Settings) -> Any:
-    program = "/usr/local/lib/bulkhead/valkey-member" + _settings.get("suffix", SUFFIX)
-    return json.loads(output(*launch.command(program), "status"))
+def cache(settings: Settings) -> dict[str, Any]:
+    """The output of `valkey-member status`."""
+    suffix = settings.get("suffix", "")
+    try:
+        member = settings_of(suffix)
+    except FileNotFoundError:
+        raise RuntimeError("this host was never converged as a cache") from None
+    return status(*clients(member, suffix))

@@ -9,7 +9,7 @@ from typing import IO, Any
 
 from bulkhead.node.instance import SUFFIX
 
-SOCKET = f"/run/valkey{SUFFIX}/valkey.sock"
+SOCKET = "/run/valkey{suffix}/valkey.sock"
 ANSWER_SECONDS = 1.0
 # A primary and its replicas exchange a message every second.
 ALIVE_SECONDS = 3
@@ -69,9 +69,9 @@ class Seen:
 
 
 class Valkey:
-    def __init__(self, user: str, password: str, path: str = SOCKET) -> None:
+    def __init__(self, user: str, password: str, suffix: str = SUFFIX) -> None:
         self._login = ("AUTH", user, password)
-        self._path = path
+        self._path = SOCKET.format(suffix=suffix)
 
     def call(self, *arguments: str) -> Any:
         """Valkey's reply. Raises SilentError if there is none, and RefusedError for an error reply."""

@@ -37,7 +37,7 @@ from bulkhead.node.etcd_gateway import EtcdError
 from bulkhead.node.instance import SUFFIX
 from bulkhead.node.lease import TTL_SECONDS, Lease, LostError, Members
 
-SETTINGS = Path(f"/etc/valkey/member{SUFFIX}.json")
+SETTINGS = "/etc/valkey/member{suffix}.json"
 KEY = "primary"
 LOOPBACK = "127.0.0.1"
 
@@ -184,6 +184,14 @@ class Watch:
             self._lease.give_up()
 
 
+def settings_of(suffix: str) -> dict[str, Any]:
+    return dict(json.loads(Path(SETTINGS.format(suffix=suffix)).read_text()))
+
+
+def clients(settings: Mapping[str, Any], suffix: str) -> tuple[Valkey, Members]:
+    return Valkey(settings["user"], settings["password"], suffix), Members(settings["etcd"])
+
+
 def primary_of(members: Members) -> str:
     """The primary's address, if there is one. Raises OSError or EtcdError if etcd is unavailable."""
     value, _ = members.read(members.prefix).get(KEY, ("", 0))
@@ -268,9 +276,8 @@ def main(arguments: list[str]) -> int:
     actions.add_parser("wait").add_argument("--wait", type=int, default=180, metavar="SECONDS")
     actions.add_parser("call").add_argument("words", nargs=argparse.REMAINDER, metavar="WORD")
     options = parser.parse_args(arguments)
-    settings = json.loads(SETTINGS.read_text())
-    valkey = Valkey(settings["user"], settings["password"])
-    members = Members(settings["etcd"])
+    settings = settings_of(SUFFIX)
+    valkey, members = clients(settings, SUFFIX)
     if options.action == "watch":
         return watch(settings, valkey, members)
     if options.action == "wait":

@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import glob
 import ipaddress
-import json
 import os
 import shutil
 import ssl
@@ -13,8 +12,9 @@ import time
 from collections.abc import Iterator
 
 from bulkhead.node.caches.valkey import StoppedError, Valkey
-from bulkhead.node.caches.valkey_member import SETTINGS as VALKEY_SETTINGS
+from bulkhead.node.caches.valkey_member import settings_of
 from bulkhead.node.disks.budget import protected_paths, reserve_bytes, room_bytes
+from bulkhead.node.instance import SUFFIX
 from bulkhead.node.load_balancers import hand_over, probe
 from bulkhead.node.metrics.gauges import Sample, gauge
 from bulkhead.node.object_stores import probe as garage
@@ -84,7 +84,7 @@ def own_address(settings: Settings) -> Iterator[Sample]:
 
 
 def cache(_settings: Settings) -> Iterator[Sample]:
-    login = json.loads(VALKEY_SETTINGS.read_text())  # on every run, because a rotation changes it
+    login = settings_of(SUFFIX)  # on every run, because a rotation changes it
     try:
         info = Valkey(login["user"], login["password"]).inspect()
     except StoppedError:
