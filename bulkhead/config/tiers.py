@@ -109,9 +109,8 @@ _BACKUP_PORTS = (
     Port(8433, ("filers", "object_stores", *_CLIENTS), "volume backups", variable="volume_backups_port"),
 )
 JOURNAL_PORT = Port(19532, ("all",), "journal upload")  # on every host
-ARCHIVE_PORT = Port(8434, _CLIENTS, "release archives, during a deploy")
 _CATCH_UP_PORT = Port(
-    8435, _CLIENTS, "catch-up after a missed deploy", variable="release_catch_up_port", per_application=True
+    8435, _CLIENTS, "releases between hosts", variable="release_catch_up_port", per_application=True
 )
 _GUARD_PORT = Port(8406, ("load_balancers",), "VIP owners", protocol="udp", variable="keepalived_guard_port")
 
@@ -161,7 +160,6 @@ _RECORDS = (
         facts=("release", "busy"),
         ports=(
             Port(1024, ("load_balancers",), "the application's pools", last=65535, variable=POOLS),
-            ARCHIVE_PORT,
             _CATCH_UP_PORT,
         ),
         secrets=(Secret("repository_ssh_host_key", "ssh host key", "the repositories' sshd on all servers"),),
@@ -284,7 +282,7 @@ _RECORDS = (
         memory=_APPLICATION_MEMORY,
         runs_application=True,
         facts=("release",),
-        ports=(ARCHIVE_PORT, _CATCH_UP_PORT),
+        ports=(_CATCH_UP_PORT,),
     ),
     Tier(
         group="filers",

@@ -2,7 +2,6 @@
 
 import io
 import os
-import shlex
 import shutil
 import subprocess
 import tarfile
@@ -11,10 +10,10 @@ from pathlib import Path
 from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import CommandError
-from bulkhead.operations.releases.build.unit import SOURCES
 from tests.sources import package
 
 ROOT = Path(__file__).resolve().parents[2]
+PIECE_BYTES = 1000
 
 
 def sdist(folder, name, version="1.0", requires=(), check="pass"):
@@ -48,6 +47,8 @@ class Builder:
         self.place = place
         self.output = ""  # all that the program has printed
         self.commands: list[str] = []
+        self.bytes = 0  # to and from the controller
+        self.network = lambda output: output  # what arrives of the program's output
 
     def inventory(self, application, **variables):
         variables = {
@@ -60,47 +61,40 @@ class Builder:
             "test", "hosts.yml", (), application, {"builder1": host}, {"builders": ("builder1",)}, variables
         )
 
-    def run(self, host, command, *, input=None, check=True, **_options):
+    def run(self, host, command, **_options):
+        output = bytearray()
+        self.follow(host, command, output.extend, input=io.BytesIO())
+        return Result(output.decode(), "", 0)
+
+    def follow(self, host, command, receive, *, input, **_options):
         self.commands.append(command)
-        sources = str(self.place / "sources")
-        command, input = command.replace(SOURCES, sources), input and input.replace(SOURCES, sources)
-        if "build-release" not in command:
-            subprocess.run(in_unit(command), check=True)
-            return Result("", "", 0)
         program = PROGRAM.format(
             root=str(ROOT), applications=str(self.applications), what=command.split()[-1]
         )
         done = subprocess.run(
             ["/usr/bin/python3", "-I", "-c", program],
-            input=input,
+            input=(request := input.read()),
             env={**os.environ, "HOME": str(self.home)},
             capture_output=True,
-            text=True,
         )
-        self.output += done.stdout + done.stderr
-        if check and done.returncode:
-            raise CommandError(host.name, command, done.returncode, done.stderr)
-        return Result(done.stdout, done.stderr, done.returncode)
-
-    def put(self, _host, source, target, **_options):
-        Path(target.replace(SOURCES, str(self.place / "sources"))).write_bytes(source)
-
-    def follow(self, _host, command, receive, **_options):
-        command = command.removeprefix("sudo -n -- ")
-        receive(subprocess.run(in_unit(command), capture_output=True, check=True).stdout)
+        self.output += (done.stdout + done.stderr).decode(errors="replace")
+        self.bytes += len(request) + len(done.stdout)
+        output = self.network(done.stdout)
+        for start in range(0, len(output), PIECE_BYTES):
+            receive(output[start : start + PIECE_BYTES])
+        if done.returncode:
+            raise CommandError(host.name, command, done.returncode, done.stderr.decode())
 
 
-def in_unit(command):
-    """The arguments that run a command without its systemd unit."""
-    arguments = shlex.split(command)
-    return arguments[arguments.index("--") + 1 :] if "systemd-run" in command else ["sh", "-c", command]
+def unpack(release, tree: Path) -> None:
+    tree.mkdir()
+    for file in release.manifest.files:
+        subprocess.run(["tar", "--extract", "--file", release.store / file], cwd=tree, check=True)
 
 
 def content(release) -> dict[str, bytes]:
-    """The files of a release's archive, by their path in it."""
-    tar = subprocess.run(["zstd", "-dc", str(release.archive)], capture_output=True, check=True).stdout
-    with tarfile.open(fileobj=io.BytesIO(tar)) as archive:
-        files = {
-            entry.name.partition("/")[2]: archive.extractfile(entry) for entry in archive if entry.isfile()
-        }
-        return {name: file.read() for name, file in files.items() if file}
+    """The files of a release, by their path in it."""
+    command = ["zstd", "-dc", *release.manifest.files]
+    tar = subprocess.run(command, cwd=release.store, capture_output=True, check=True).stdout
+    with tarfile.open(fileobj=io.BytesIO(tar), ignore_zeros=True) as archive:
+        return {entry.name: archive.extractfile(entry).read() for entry in archive if entry.isfile()}

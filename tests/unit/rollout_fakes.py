@@ -17,7 +17,7 @@ from bulkhead.operations.tiers.app_servers.pools import ServerPool
 from bulkhead.operations.tiers.application.hosts import AppNode, Target
 
 OLD, NEW = "ba9876543210", "0123456789ab"
-TARGET = Target(NEW, "n", 1_000_000, 3_000_000)
+TARGET = Target(NEW, "n")
 POOLS = (ServerPool("web", 8001, 1, 60, ("/readyz", "/")),)
 
 

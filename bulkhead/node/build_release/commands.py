@@ -1,9 +1,13 @@
-"""Builds one release: an archive of the application, its Python environment and the build output.
+"""Builds one release: the application, its Python environment and the build output.
 
-    build-release about                    the platform and Python that this host builds for, as JSON
-    build-release python < order.json      the full version of the order's Python
-    build-release lock < order.json        the lock for requirements without hashes, on standard output
-    build-release build < order.json       builds; progress on standard error, the manifest on standard output
+    build-release about      the platform and Python that this host builds for
+    build-release missing    the layers of the order's source that this host lacks
+    build-release python     the full version of the order's Python
+    build-release lock       the lock for requirements without hashes
+    build-release build      builds, and sends the layers that the order does not list as known
+
+All but `about` read an order, a line of JSON, and then layers of the source (node/layers.py). They write
+lines of JSON: each `step`, the frames of layers, and at last the `result`. Their log is on standard error.
 
 Builds are reproducible: names are sorted, and neither files nor bytecode have timestamps.
 """
@@ -16,13 +20,13 @@ import platform
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from bulkhead.node.build_release import sources
 from bulkhead.node.build_release.release import build, lock, python_version
-from bulkhead.node.build_release.steps import say, shown
+from bulkhead.node.build_release.steps import report, shown
 from bulkhead.node.disks.budget import deploy_reserve_bytes, require_reserve, watched
 from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
@@ -42,16 +46,16 @@ def act(arguments: list[str]) -> None:
     match arguments:
         case ["about"]:
             print(json.dumps({**this_platform(), "python": platform.python_version()}))
+        case ["missing"]:
+            report(result=sources.missing(order()["source"]))
         case ["python"]:
-            print(python_version(order()))
+            report(result=python_version(order()))
         case ["lock"]:
-            print(lock(order()), end="")
+            report(result=lock(order()))
         case ["build"]:
-            started = time.monotonic()
             with watched(_require_disk_space):
                 manifest = build(order())
-            print(json.dumps(manifest))
-            say(f"built in {time.monotonic() - started:.1f} s")
+            report(result=manifest)
         case _:
             raise Refusal("run `build-release about` or `build-release build < order.json`")
 
@@ -62,5 +66,6 @@ def _require_disk_space() -> None:
 
 
 def order() -> Mapping[str, Any]:
-    request: Mapping[str, Any] = json.load(sys.stdin)
+    request: Mapping[str, Any] = json.loads(sys.stdin.buffer.readline())
+    sources.add(request["source"], sys.stdin.buffer)
     return request

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from bulkhead.node.build_release import tools
-from bulkhead.node.build_release.steps import run, say
+from bulkhead.node.build_release.steps import run, timed
 
 REQUIREMENTS = Path("/usr/local/lib/bulkhead/conda-requirements.txt")  # role builder
 CHANNEL = "https://conda.anaconda.org/conda-forge"
@@ -39,10 +39,11 @@ def program(
     """The directory with the package. A builder installs the newest matching version once, and keeps it."""
     prefix = home / "conda" / f"{package}-{version}"
     prefix.parent.mkdir(exist_ok=True)
-    with tools.alone(home / "conda.lock"):
-        if (prefix / "complete").exists():
+    if (prefix / "complete").exists():
+        return prefix
+    with timed(f"{package} {version} from conda-forge"), tools.alone(home / "conda.lock"):
+        if (prefix / "complete").exists():  # another build has installed it meanwhile
             return prefix
-        say(f"{package} {version}: installing it from conda-forge, once")
         cache, installer = prefix.with_name("cache"), _installer(home, environment)
         for leftover in (prefix, cache):
             shutil.rmtree(leftover, ignore_errors=True)

@@ -10,10 +10,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from bulkhead.node.build_release import conda, tools
+from bulkhead.node.build_release import conda, node_modules, tools
 from bulkhead.node.build_release.access import access
 from bulkhead.node.build_release.hints import missing
-from bulkhead.node.build_release.steps import run
+from bulkhead.node.build_release.steps import run, timed
+from bulkhead.node.build_release.working_copy import WorkingCopies
 from bulkhead.node.errors import Refusal
 
 LOCKS = {
@@ -74,7 +75,13 @@ def workspace_of(directory: Path, application: Path) -> Path:
     return directory
 
 
-def build(home: Path, order: Mapping[str, Any], application: Path, environment: dict[str, str]) -> None:
+def build(
+    home: Path,
+    order: Mapping[str, Any],
+    application: Path,
+    environment: dict[str, str],
+    copies: WorkingCopies,
+) -> None:
     """Adds Node.js to the PATH of `environment`, for the build commands that follow."""
     installed = set()
     for frontend in order.get("frontends", ()):
@@ -94,9 +101,21 @@ def build(home: Path, order: Mapping[str, Any], application: Path, environment: 
             environment["PATH"] = f"{tool}:{environment['PATH']}"
         if root not in installed:
             installed.add(root)
-            run("front end", [manager.name, *manager.install], environment | secrets, root, _hint)
+            command = [manager.name, *manager.install]
+            inputs = [str(node), manager, order["environment"], order.get("debian"), order.get("secrets")]
+            with (
+                timed(f"Node.js packages{_of(root, application)}"),
+                node_modules.cached(root, application, LOCKS, inputs, copies.of(root)) as is_reused,
+            ):
+                if not is_reused:
+                    run("front end", command, environment | secrets, root, _hint)
         for script in frontend["scripts"]:
-            run("front end", [manager.name, "run", script], environment, directory, _hint)
+            with timed(f"{manager.name} run {script}{_of(directory, application)}"):
+                run("front end", [manager.name, "run", script], environment, directory, _hint)
+
+
+def _of(directory: Path, application: Path) -> str:
+    return "" if directory == application else f" in {directory.relative_to(application)}"
 
 
 def _install_manager(home: Path, package: str, environment: Mapping[str, str]) -> Path:
@@ -121,7 +140,7 @@ def _hint(output: str) -> str:
     return missing(output)
 
 
-def clean(order: Mapping[str, Any], application: Path) -> None:
+def clean(order: Mapping[str, Any], application: Path, copies: WorkingCopies) -> None:
     """Removes the installed packages, unless the release needs them."""
     roots = {
         keeps: {
@@ -132,6 +151,7 @@ def clean(order: Mapping[str, Any], application: Path) -> None:
         for keeps in (True, False)
     }
     for root in roots[False] - roots[True]:
+        copies.of(root).keep()
         for directory, names, _ in os.walk(root):
             if "node_modules" in names:
                 names.remove("node_modules")

@@ -34,12 +34,25 @@ def install(
     with alone(home / "environments.lock"):  # two operators may build at once
         cached = cached_environment(home, cache, lock, key, source, environment, python)
         say(f"packages: using environment {cached.name}")
-        (copy or WorkingCopy(target.parent)).create(cached, environment)
+        _copy(cached, target, copy or WorkingCopy(target.parent, "python"), environment)
     # Its scripts name their interpreter by its absolute path.
     for path in [target / "pyvenv.cfg", *(target / "bin").iterdir()]:
         if path.is_file() and not path.is_symlink() and b"\0" not in (content := path.read_bytes()):
             path.write_bytes(content.replace(bytes(cached / "venv"), bytes(target)))
     return cached
+
+
+def _copy(cached: Path, target: Path, copy: WorkingCopy, environment: Mapping[str, str]) -> None:
+    source = cached / "venv"
+    created = (source / "pyvenv.cfg").stat().st_mtime_ns  # differs if the cache was rebuilt
+    key = f"{cached.name}-{created}"
+    target.mkdir()
+    is_reused = copy.take(key)
+    names = [str(path) for path in source.iterdir() if not (is_reused and path.name == "lib")]
+    # Faster than shutil, and copies no data on XFS and Btrfs.
+    run("copy", ["cp", "--archive", "--reflink=auto", *names, str(target)], environment, target)
+    if not is_reused:
+        copy.record(key, [target / "lib"])
 
 
 def install_directories(

@@ -1,4 +1,4 @@
-"""A release's tree and its archive, and the lock for its packages."""
+"""A release's tree and its layers, and the lock for its packages."""
 
 from __future__ import annotations
 
@@ -7,16 +7,18 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Mapping, Sequence
+import sys
+import time
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node.build_release import frontends, interpreter, locks, packages, settings, tools
+from bulkhead.node import layers
+from bulkhead.node.build_release import frontends, interpreter, locks, packages, settings, sources, tools
 from bulkhead.node.build_release.access import access
-from bulkhead.node.build_release.archive import EPOCH, pack
 from bulkhead.node.build_release.hints import of_command
-from bulkhead.node.build_release.steps import run
-from bulkhead.node.build_release.working_copy import WorkingCopy
+from bulkhead.node.build_release.steps import report, run, timed
+from bulkhead.node.build_release.working_copy import WorkingCopies, WorkingCopy
 from bulkhead.node.credentials import separated
 from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
@@ -25,24 +27,33 @@ APPLICATIONS = Path("/srv")
 
 
 def build(order: Mapping[str, Any]) -> dict[str, Any]:
+    """Sends the layers that the controller lacks, and returns the manifest."""
     home = Path.home()
     tree = APPLICATIONS / order["application"] / "releases" / order["id"]
     shutil.rmtree(tree, ignore_errors=True)
     tree.mkdir(mode=0o755)
+    copies = WorkingCopies(tree)
     try:
-        return _build_in(home, order, tree)
+        notes = _build_in(home, order, tree, copies)
+        manifest = {**this_platform(), "application": order["application"], "id": order["id"]}
+        (tree / "release.json").write_text(json.dumps(manifest, indent=2, sort_keys=True) + "\n")
+        sizes = _send(tree, copies, set(order["known"]))
+        copies.remove_others()
+        return {**manifest, "layers": sizes, "notes": notes}
     finally:
+        copies.keep()  # also after a failure: the next build checks them
         shutil.rmtree(tree, ignore_errors=True)
 
 
-def _build_in(home: Path, order: Mapping[str, Any], tree: Path) -> dict[str, Any]:
+def _build_in(home: Path, order: Mapping[str, Any], tree: Path, copies: WorkingCopies) -> list[str]:
+    """Returns notes for the operator."""
     environment = _environment(home) | {"RELEASE_ID": order["id"]}
     source_root = tree.parent / f".{order['id']}.source"  # packages outside of the project's directory
     shutil.rmtree(source_root, ignore_errors=True)
-    copy = WorkingCopy(tree)
     try:
         source = _unpack(order, tree / "app", source_root)
-        notes = _install(home, order, source, tree / "venv", environment, copy)
+        with timed("Python packages"):
+            notes = _install(home, order, source, tree / "venv", environment, copies.of(tree / "venv"))
     finally:
         shutil.rmtree(source_root, ignore_errors=True)
     if not (tree / "venv/bin/gunicorn").exists():
@@ -58,19 +69,29 @@ def _build_in(home: Path, order: Mapping[str, Any], tree: Path) -> dict[str, Any
         **placeholders,
         **order["environment"],
     }
-    frontends.build(home, order, tree / "app", environment)
+    frontends.build(home, order, tree / "app", environment, copies)
     for command in order["build"]:
-        run("build", command, environment, tree / "app", lambda output: of_command(output, placeholders))
+        with timed(" ".join(command)):
+            run("build", command, environment, tree / "app", lambda output: of_command(output, placeholders))
     notes += settings.load(tree, environment, placeholders, order["build"])
     for directory in writable:
         shutil.rmtree(directory)
-    frontends.clean(order, tree / "app")
-    tools.compile_all(tree / "app", environment, tree / "venv/bin/python")
-    manifest = {**this_platform(), "application": order["application"], "id": order["id"]}
-    (tree / "release.json").write_text(json.dumps(manifest, indent=2, sort_keys=True) + "\n")
-    packed = pack(tree, copy, home / f"{order['id']}.tar.zst", environment)
-    copy.keep()
-    return {**manifest, **packed, "notes": notes}
+    frontends.clean(order, tree / "app", copies)
+    with timed("bytecode"):
+        tools.compile_all(tree / "app", environment, tree / "venv/bin/python")
+    return notes
+
+
+def _send(tree: Path, copies: WorkingCopies, known: Collection[str]) -> dict[str, int]:
+    """Sends the layers that are not `known`. Returns the unpacked sizes of all, by name."""
+    with timed("find the changed files"):
+        parts = {layers.name_of(part): part for part in layers.split(layers.entries(tree, copies.digest))}
+    new = [name for name in parts if name not in known]
+    started = time.monotonic()
+    for name in new:  # not in timed(): its reports would land inside the frames
+        layers.send(tree, name, [entry.path for entry in parts[name]], sys.stdout.buffer)
+    report(step=f"pack and download {len(new)} of {len(parts)} layers", seconds=time.monotonic() - started)
+    return {name: sum(entry.size for entry in part) for name, part in parts.items()}
 
 
 def add_modules(venv: Path, modules: Mapping[str, str], environment: Mapping[str, str]) -> None:
@@ -78,8 +99,9 @@ def add_modules(venv: Path, modules: Mapping[str, str], environment: Mapping[str
     library = next(venv.glob("lib/python*/site-packages"))
     for name, text in modules.items():
         (library / name).write_text(text)
-    sources = [library / name for name in modules if name.endswith(".py")]
-    subprocess.run([venv / "bin/python", *tools.COMPILE, "-f", *sources], env=environment, check=True)
+    files = [library / name for name in modules if name.endswith(".py")]
+    command: list[str | Path] = [venv / "bin/python", *tools.COMPILE, "-f", "-s", venv.parent, *files]
+    subprocess.run(command, env=environment, stdout=sys.stderr, check=True)
 
 
 def lock(order: Mapping[str, Any]) -> str:
@@ -91,7 +113,7 @@ def lock(order: Mapping[str, Any]) -> str:
     source = home / f"{order['id']}.source"
     shutil.rmtree(source, ignore_errors=True)
     try:
-        _extract(order["source"], source)
+        sources.extract(order["source"], source)
         secrets = order.get("secrets", {})
         wanted, credentials = separated(order["wanted"], secrets)
         for name in order["files"]:
@@ -131,24 +153,18 @@ def _environment(home: Path) -> dict[str, str]:
         "PIP_NO_INPUT": "1",
         "PYTHONDONTWRITEBYTECODE": "1",
         "PYTHONHASHSEED": "0",
-        "SOURCE_DATE_EPOCH": EPOCH,
-        "TMPDIR": "/var/tmp",  # noqa: S108 - Debian's /tmp is in memory, and some builds need gigabytes
+        "SOURCE_DATE_EPOCH": layers.EPOCH,
+        "TMPDIR": layers.TEMPORARY,  # some builds need gigabytes
     }
-
-
-def _extract(archive: str, target: Path) -> None:
-    target.mkdir()
-    command = ["tar", "--extract", "--gzip", "--no-same-owner", f"--directory={target}", f"--file={archive}"]
-    subprocess.run(command, check=True)
 
 
 def _unpack(order: Mapping[str, Any], application: Path, source_root: Path) -> Path:
     """Puts the project into `application`, and returns the root of the source."""
     directory = order.get("directory", "")
     if not directory:
-        _extract(order["source"], application)
+        sources.extract(order["source"], application)
         return application
-    _extract(order["source"], source_root)
+    sources.extract(order["source"], source_root)
     (source_root / directory).rename(application)
     (source_root / directory).symlink_to(application)  # other packages may refer to it
     return source_root

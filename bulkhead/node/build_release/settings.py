@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from bulkhead.node.build_release.hints import of_command
-from bulkhead.node.build_release.steps import run
+from bulkhead.node.build_release.steps import run, timed
 from bulkhead.node.cause import find_cause
 from bulkhead.node.errors import Refusal
 
@@ -32,14 +32,15 @@ def load(
         return []
     command = [str(tree / "venv/bin/python"), "-c", LOAD]
     try:
-        run(
-            "settings",
-            command,
-            {**environment, MODULE: module},
-            tree / "app",
-            lambda output: of_command(output, placeholders),
-            f"import {module}",
-        )
+        with timed(f"import {module}"):
+            run(
+                "settings",
+                command,
+                {**environment, MODULE: module},
+                tree / "app",
+                lambda output: of_command(output, placeholders),
+                f"import {module}",
+            )
     except Refusal as refusal:
         if CERTAIN.search(str(refusal)):
             raise

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
+import json
 import subprocess
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from bulkhead.node.errors import Refusal
 
 SHOWN_LINES = 5, 20  # the first and the last ones
 SHORTEST_SECRET = 4  # a shorter one would also blank out ordinary words
+PATIENCE_SECONDS = 3, 30  # until a step is reported as still running: the first time, and again
 
 _secrets: list[str] = []
 
@@ -29,6 +34,33 @@ def shown(text: str) -> str:
 
 def say(text: str) -> None:
     print(shown(text), file=sys.stderr, flush=True)
+
+
+def report(**event: object) -> None:
+    """Sends an event to the controller: a line of JSON on standard output."""
+    print(json.dumps(event), flush=True)
+
+
+@contextlib.contextmanager
+def timed(name: str) -> Iterator[None]:
+    """Reports a step for the operator's screen: while it runs, and when it has succeeded."""
+    started, finished = time.monotonic(), threading.Event()
+
+    def remind() -> None:
+        first, again = PATIENCE_SECONDS
+        with contextlib.suppress(OSError):
+            while not finished.wait(first):
+                report(step=shown(name), seconds=time.monotonic() - started, running=True)
+                first = again
+
+    reminder = threading.Thread(target=remind, daemon=True)
+    reminder.start()
+    try:
+        yield
+    finally:
+        finished.set()
+        reminder.join()
+    report(step=shown(name), seconds=time.monotonic() - started)
 
 
 def run(

@@ -8,6 +8,8 @@ import os
 import platform
 import subprocess
 import sys
+import zlib
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -39,7 +41,9 @@ def version_of(python: Path) -> str:
 
 
 def compile_all(place: Path, environment: Mapping[str, str], python: Path = DEBIAN_PYTHON) -> None:
-    """Compiles bytecode and ignores errors: templates and files for other Pythons do not compile."""
+    """Compiles bytecode and ignores errors: templates and files for other Pythons do not compile.
+
+    The bytecode has relative paths, so it is the same in every release. Python corrects them on import."""
     say(f"bytecode: {place}")
     files = sorted(
         f"{directory}/{name}"
@@ -47,11 +51,14 @@ def compile_all(place: Path, environment: Mapping[str, str], python: Path = DEBI
         for name in names
         if name.endswith(".py")
     )
+    parts = defaultdict(list)
+    for file in map(os.fsencode, files):  # by name, so that a new file moves no other to another process
+        parts[zlib.crc32(os.path.basename(file)) % _PARTS].append(file)
 
     def compile_part(part: int) -> None:
         subprocess.run(
-            [str(python), *COMPILE, "-f", "-i", "-"],
-            input=b"\n".join(map(os.fsencode, files[part::_PARTS])),
+            [str(python), *COMPILE, "-f", "-s", str(place.parent), "-i", "-"],
+            input=b"\n".join(parts[part]),
             env=environment,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -59,7 +66,7 @@ def compile_all(place: Path, environment: Mapping[str, str], python: Path = DEBI
         )
 
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        list(pool.map(compile_part, range(min(_PARTS, len(files)))))
+        list(pool.map(compile_part, parts))
 
 
 @contextlib.contextmanager

@@ -1,6 +1,6 @@
-"""A copy of the cached packages that moves from one build to the next, so that a build copies none of them.
+"""Installed packages that move from one build to the next, so that a build installs and copies none of them.
 
-Build commands may change any file, so they never get the cache itself or hard links into it. The copy is
+Build commands may change any file, so they never get a cache itself or hard links into it. A working copy is
 used again only if every file still has its content.
 """
 
@@ -12,119 +12,145 @@ import json
 import os
 import shutil
 import stat
-from collections.abc import Iterator, Mapping
+import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 
-from bulkhead.node.build_release.steps import run, say
+from bulkhead.node.build_release.steps import say
+from bulkhead.node.layers import digest, walk
 
-LIBRARY = "venv/lib"
 PREFIX = ".packages-"  # beside the tree, because a rename cannot leave its mount
 
-Stamps = dict[str, list[int]]  # by path: the mode, and for a file all that changes with its content
 
-
-def walk(tree: Path, directory: str = "") -> Iterator[tuple[str, os.stat_result]]:
-    """Everything below the directory, with paths relative to `tree`. Does not follow links."""
-    with os.scandir(f"{tree}/{directory}") as entries:
-        for entry in sorted(entries, key=lambda entry: entry.name):
-            path = f"{directory}/{entry.name}" if directory else entry.name
-            status = entry.stat(follow_symlinks=False)
-            yield path, status
-            if stat.S_ISDIR(status.st_mode):
-                yield from walk(tree, path)
-
-
-def digest(path: str | Path) -> str:
-    with open(path, "rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
-
-
-def _stamp(status: os.stat_result) -> list[int]:
+def stamp(status: os.stat_result) -> list[int]:
+    """The mode, and for a file all that changes with its content."""
     if stat.S_ISDIR(status.st_mode):
         return [status.st_mode]
     return [status.st_mode, status.st_size, status.st_ino, status.st_ctime_ns]  # no program can set ctime
 
 
+def _remove(path: Path) -> None:
+    if path.is_dir() and not path.is_symlink():
+        shutil.rmtree(path)
+    else:
+        path.unlink(missing_ok=True)
+
+
 class WorkingCopy:
-    def __init__(self, tree: Path) -> None:
+    def __init__(self, tree: Path, name: str) -> None:
         self._tree = tree
-        self._kept: Path | None = None  # its place between builds
-        self._stamps: Stamps = {}
+        self.kept = tree.parent / f"{PREFIX}{name}"  # its place between builds
+        self._key = ""
+        # All paths are relative to the tree.
+        self._directories: list[str] = []
+        self._stamps: dict[str, list[int]] = {}
         self._digests: dict[str, str] = {}
-        self._is_intact = False
-        self._added: list[str] = []
+        self._located: list[str] = []  # files that contain the tree's path
 
-    def create(self, cached: Path, environment: Mapping[str, str]) -> None:
-        """Creates the release's virtual environment from the cached one."""
-        source, target = cached / "venv", self._tree / "venv"
-        created = (source / "pyvenv.cfg").stat().st_mtime_ns  # differs if the cache was rebuilt
-        self._kept = self._tree.parent / f"{PREFIX}{cached.name}-{created}"
-        target.mkdir()
-        is_reused = self._take(self._kept)
-        names = [str(path) for path in source.iterdir() if not (is_reused and path.name == "lib")]
-        # Faster than shutil, and copies no data on XFS and Btrfs.
-        run("copy", ["cp", "--archive", "--reflink=auto", *names, str(target)], environment, self._tree)
-        if not is_reused:
-            self._stamps = self._scan()
-            self._digests = {
-                path: digest(f"{self._tree}/{path}")
-                for path, stamp in self._stamps.items()
-                if stat.S_ISREG(stamp[0])
-            }
+    def record(self, key: str, directories: Iterable[Path], located: Iterable[Path] = ()) -> None:
+        """Notes directories that were just installed. `key` stands for all that decided their content."""
+        relative = [str(directory.relative_to(self._tree)) for directory in directories]
+        self._stamps = {
+            path: stamp(status) for directory in relative for path, status in walk(self._tree, directory)
+        }
+        files = (path for path, values in self._stamps.items() if stat.S_ISREG(values[0]))
+        self._digests = {path: digest(f"{self._tree}/{path}") for path in files}
+        self._located = [str(file.relative_to(self._tree)) for file in located]
+        self._key, self._directories = key, relative
 
-    def _scan(self) -> Stamps:
-        return {path: _stamp(status) for path, status in walk(self._tree, LIBRARY)}
+    def take(self, key: str) -> bool:
+        """Moves the last build's directories into the tree, if they have this key and are intact."""
+        moved: list[str] = []
+        with tempfile.TemporaryDirectory(prefix=PREFIX, dir=self._tree) as taken:
+            with contextlib.suppress(OSError, ValueError):
+                self.kept.rename(taken)  # of two builds, only one succeeds
+                index = json.loads(Path(taken, "index.json").read_text())
+                self._key, last_tree, directories, self._stamps, self._digests, self._located = index
+                if self._key == key:
+                    for number, directory in enumerate(directories):
+                        Path(taken, str(number)).rename(self._tree / directory)
+                        moved.append(directory)
+                    if self._restore(moved):
+                        self._relocate(last_tree)
+                        self._directories = moved
+                        say(f"packages: {', '.join(moved)} unchanged since the last build")
+                        return True
+            for directory in moved:
+                _remove(self._tree / directory)
+        self._stamps, self._digests = {}, {}
+        return False
 
-    def _take(self, kept: Path) -> bool:
-        taken = self._tree / PREFIX
-        try:
-            kept.rename(taken)  # of two builds, only one succeeds
-            self._stamps, self._digests = json.loads((taken / "index.json").read_text())
-            (taken / "lib").rename(self._tree / LIBRARY)
-        except (OSError, ValueError):
+    def _restore(self, directories: Iterable[str]) -> bool:
+        """Removes what the last build added. Returns False if it changed or removed anything."""
+        if any((self._tree / directory).is_symlink() for directory in directories):
             return False
-        finally:
-            shutil.rmtree(taken, ignore_errors=True)
-        if self._scan() != self._stamps:
-            shutil.rmtree(self._tree / LIBRARY)
-            return False
-        say("packages: unchanged since the last build")
+        now = {path: stamp(status) for top in directories for path, status in walk(self._tree, top)}
+        for path, recorded in self._stamps.items():
+            # Bytecode may be written again with the same content.
+            if now.get(path) != recorded and not (
+                now.get(path, [])[:2] == recorded[:2]
+                and path in self._digests
+                and digest(f"{self._tree}/{path}") == self._digests[path]
+            ):
+                return False
+        for path in now.keys() - self._stamps.keys():
+            _remove(self._tree / path)
+        self._stamps = {path: now[path] for path in self._stamps}
         return True
 
-    def unchanged(self, entries: Mapping[str, os.stat_result]) -> dict[str, str]:
-        """The digests of the files that the build left as they were. `entries`: the finished tree."""
-        now = {path: _stamp(status) for path, status in entries.items() if path.startswith(f"{LIBRARY}/")}
-        same = {
-            path
-            for path, stamp in self._stamps.items()
-            if now.get(path) == stamp
-            # Bytecode may be written again with the same content.
-            or (
-                path in self._digests
-                and now.get(path, [])[:2] == stamp[:2]
-                and digest(f"{self._tree}/{path}") == self._digests[path]
-            )
-        }
-        self._is_intact = len(same) == len(self._stamps)
-        self._added = [path for path in now if path not in self._stamps]
-        self._stamps = {path: now[path] for path in same}
-        return {path: sha256 for path, sha256 in self._digests.items() if path in same}
+    def _relocate(self, last_tree: str) -> None:
+        """Release IDs have one length, so this is safe in binary files too."""
+        for path in self._located:
+            file = self._tree / path
+            content = file.read_bytes().replace(os.fsencode(last_tree), bytes(self._tree))
+            file.unlink()  # it may be a hard link
+            file.write_bytes(content)
+            file.chmod(stat.S_IMODE(self._stamps[path][0]))
+            self._stamps[path], self._digests[path] = stamp(file.stat()), hashlib.sha256(content).hexdigest()
+
+    def digest(self, path: str, status: os.stat_result) -> str | None:
+        """The digest of one of its files, unless the build has touched it."""
+        return self._digests.get(path) if self._stamps.get(path) == stamp(status) else None
 
     def keep(self) -> None:
-        """Moves the packages out of the tree for the next build, in place of any older copy."""
-        if not self._is_intact or self._kept is None:
+        """Moves the directories out of the tree for the next build, in place of any older copy."""
+        directories, self._directories = self._directories, []
+        if not directories:
             return
-        with contextlib.suppress(OSError):  # the next build then copies from the cache
-            for path in reversed(self._added):  # files before their directory
-                added = self._tree / path
-                if added.is_dir() and not added.is_symlink():
-                    added.rmdir()
-                else:
-                    added.unlink()
-            leaving = self._tree / PREFIX
+        index = [self._key, str(self._tree), directories, self._stamps, self._digests, self._located]
+        # After an error, the next build installs the packages again.
+        with contextlib.suppress(OSError), tempfile.TemporaryDirectory(prefix=PREFIX, dir=self._tree) as top:
+            leaving = Path(top, "new")
             leaving.mkdir()
-            (self._tree / LIBRARY).rename(leaving / "lib")
-            (leaving / "index.json").write_text(json.dumps([self._stamps, self._digests]))
-            for older in self._tree.parent.glob(f"{PREFIX}*"):
-                older.rename(self._tree / older.name)  # it is removed with the tree
-            leaving.rename(self._kept)
+            for number, directory in enumerate(directories):
+                (self._tree / directory).rename(leaving / str(number))
+            (leaving / "index.json").write_text(json.dumps(index))
+            with contextlib.suppress(FileNotFoundError):
+                self.kept.rename(Path(top, "older"))
+            leaving.rename(self.kept)
+
+
+class WorkingCopies:
+    """Those of one build."""
+
+    def __init__(self, tree: Path) -> None:
+        self._tree = tree
+        self._copies: dict[Path, WorkingCopy] = {}
+
+    def of(self, directory: Path) -> WorkingCopy:
+        name = hashlib.sha256(bytes(directory.relative_to(self._tree))).hexdigest()[:12]
+        return self._copies.setdefault(directory, WorkingCopy(self._tree, name))
+
+    def digest(self, path: str, status: os.stat_result) -> str | None:
+        return next(filter(None, (copy.digest(path, status) for copy in self._copies.values())), None)
+
+    def keep(self) -> None:
+        for copy in self._copies.values():
+            copy.keep()
+
+    def remove_others(self) -> None:
+        """Removes the copies that this build had no use for, such as that of a former front end."""
+        for other in set(self._tree.parent.glob(f"{PREFIX}*")) - {
+            copy.kept for copy in self._copies.values()
+        }:
+            shutil.rmtree(other, ignore_errors=True)

@@ -112,7 +112,7 @@ def after_converge(node: ApplicationHost) -> bool:
 
 def respond(request: str, stream: io.BufferedIOBase) -> None:
     if request:
-        transfer.send(host.load(), request, stream)
+        transfer.respond(host.load(), request, stream)
     else:
         write_json(stream, marks.newest(host.load()))
 

@@ -7,7 +7,7 @@ Services are the pools of an application server and the program behind its sshd,
 of a worker host: queues, scheduler and long-running commands. Each has one systemd instance for each release
 that runs. Background work can be drained: then no boot, converge or deploy starts it until `undrain`.
 
-    release receive --id ID --sha256 DIGEST --archive FILE    check and unpack
+    release receive ID < ORDER                                unpack and verify layers; list missing ones
     release configure ID < SETTINGS                           stage the settings for ID's next switch
     release check ID MODULE:APPLICATION [< REQUEST]           list the problems of ID's Django settings
     release migrate ID                                        run the application's migrations once
@@ -88,10 +88,7 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     )
     actions = parser.add_subparsers(dest="action", required=True)
     action = actions.add_parser("receive")
-    action.add_argument("--id", type=release_id, required=True)
-    action.add_argument("--sha256", required=True)
-    action.add_argument("--archive", required=True)
-    action.add_argument("--head-sha256", default="", help="FILE lacks the packages, which this host has")
+    action.add_argument("id", type=release_id)
     action = actions.add_parser("configure")
     action.add_argument("id", type=release_id)
     action = actions.add_parser("check")
@@ -189,14 +186,14 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
     from bulkhead.node.release import switch
     from bulkhead.node.release.drain import drain, undrain
     from bulkhead.node.release.ensure import ensure
-    from bulkhead.node.release.receive import receive
     from bulkhead.node.release.reload import reload, restart
     from bulkhead.node.release.remove import prune, retire
+    from bulkhead.node.release.staging import stage
 
     match args.action:
         case "receive":
             os.nice(19)  # a release is thousands of files, and this host is serving requests meanwhile
-            receive(node, args.id, args.sha256, args.archive, args.head_sha256)
+            print(json.dumps(stage(node, args.id, sys.stdin.buffer)))
         case "configure":
             staged = json.load(sys.stdin)
             switch.settle(node)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 from collections.abc import Sequence
 from dataclasses import asdict
@@ -12,8 +11,6 @@ from bulkhead.node.disks.budget import deploy_reserve_bytes
 from bulkhead.node.release import host, marks, rollout, settings, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import KINDS
-
-ARCHIVES = "/var/tmp"  # noqa: S108 - the controller writes there
 
 
 def listing(node: ApplicationHost) -> dict[str, Any]:
@@ -40,7 +37,6 @@ def listing(node: ApplicationHost) -> dict[str, Any]:
         **marks.listing(node),
         "free_bytes": shutil.disk_usage(node.directory).free,
         "reserve_bytes": deploy_reserve_bytes(node.directory),
-        "archive_free_bytes": _free_for_archives(node),
         "said": status_texts([service.unit(release) for service, release in running if service.drains]),
         **{
             kind: {service.name: services[service] for service in node.services if service.kind == kind}
@@ -51,12 +47,6 @@ def listing(node: ApplicationHost) -> dict[str, Any]:
         "timers": timers.listing(node.timers),
         "releases": {release: node.record(release) for release in node.installed()},
     }
-
-
-def _free_for_archives(node: ApplicationHost) -> int | None:
-    """Archives arrive in /var/tmp. None if the releases are in the same file system."""
-    is_shared = os.stat(ARCHIVES).st_dev == os.stat(node.directory).st_dev
-    return None if is_shared else shutil.disk_usage(ARCHIVES).free
 
 
 def status_texts(units: Sequence[str]) -> dict[str, str]:

@@ -1,94 +1,95 @@
-"""Checks and unpacks a release's archive."""
+"""Installs a release from its layers, or from the one archive of Bulkhead 0.5.0 and earlier."""
 
 from __future__ import annotations
 
-import hashlib
+import contextlib
 import json
 import os
 import pathlib
 import shutil
 import subprocess
 import time
+from collections.abc import Collection, Iterator, Mapping
 
+from bulkhead.node import files
+from bulkhead.node.disks.budget import deploy_reserve_bytes
 from bulkhead.node.errors import Refusal
-from bulkhead.node.instance import command_line
+from bulkhead.node.layers import Stream, frames
 from bulkhead.node.platforms import this_platform
-from bulkhead.node.processes import capture
-from bulkhead.node.release import links, packages, static
-from bulkhead.node.release.host import ApplicationHost, running
+from bulkhead.node.release import layers, links, static
+from bulkhead.node.release.host import ApplicationHost
 
 INTERPRETER = "/usr/bin/python3"
 
 
-def receive(node: ApplicationHost, release: str, sha256: str, archive: str, head_sha256: str = "") -> None:
-    """With `head_sha256`, the file is only the head of the archive, and this host has the packages."""
-    record = node.record(release)
-    if record:
-        if record["sha256"] == sha256:
-            links.make(node, node.releases / release)
-            static.collect(node)  # if the first run was interrupted
-            print("unchanged")
-            return
-        if release in {node.current, node.previous} | {used for _, used in running(node)}:
-            raise Refusal(
-                f"release {release} is in use here and came from another archive: sha256 {record['sha256']}, "
-                f"now offered {sha256}; deploy the archive of the first digest, or another release before it"
-            )
-    actual, expected = digest(archive), head_sha256 or sha256
-    if actual != expected:
-        raise Refusal(
-            f"{archive} has sha256 {actual}, expected {expected}: it was corrupted or replaced in transit; "
-            f"remove it from the release store and run: {command_line('deploy')}"
-        )
-    install(node, release, sha256, archive, is_head=bool(head_sha256))
-    pathlib.Path(archive).unlink()
-    print("received")
-
-
-def install(node: ApplicationHost, release: str, sha256: str, archive: str, *, is_head: bool = False) -> None:
-    """Unpacks an archive whose digest the caller has verified."""
-    for leftover in node.releases.glob(".incoming-*"):
+@contextlib.contextmanager
+def incoming(node: ApplicationHost) -> Iterator[pathlib.Path]:
+    """An empty directory beside the releases. The caller holds the lock."""
+    for leftover in node.releases.glob(".incoming*"):
         shutil.rmtree(leftover)
-    incoming = node.releases / f".incoming-{release}"
-    incoming.mkdir(mode=0o700)
+    directory = node.releases / ".incoming"
+    directory.mkdir(mode=0o700)
     try:
-        unpack(archive, release, incoming)
-        tree = incoming / release
-        require_for_this_host(node, release, tree, archive)
-        if is_head:
-            packages.link(node, tree)
-        static.require(node, release, tree)
-        links.make(node, tree)
-        received = {"sha256": sha256, "received": time.time(), "packages": packages.identity(tree)}
-        (tree / "received.json").write_text(json.dumps(received))
-        subprocess.run(["sync", "--file-system", tree], check=True)
-        if (node.releases / release).exists():  # from another archive, or partly removed
-            shutil.rmtree(node.releases / release)
-        os.rename(tree, node.releases / release)
+        yield directory
     finally:
-        shutil.rmtree(incoming)
-    static.collect(node)
+        shutil.rmtree(directory)
 
 
-def digest(path: str) -> str:
-    with open(path, "rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
+def require_space(node: ApplicationHost, release: str, needed: int) -> None:
+    free, reserve = shutil.disk_usage(node.releases).free, deploy_reserve_bytes(node.releases)
+    if needed and free < needed + reserve:
+        raise Refusal(
+            f"release {release} needs {needed / 1e6:.0f} MB in {node.directory}, which has "
+            f"{free / 1e6:.0f} MB free and keeps {reserve / 1e6:.0f} MB in reserve. "
+            "Free some space (docs/disks.md)"
+        )
 
 
-def unpack(archive: str, release: str, where: pathlib.Path) -> None:
-    """GNU tar takes a quarter of the time of Python's. It changes no file or mode outside of `where`, and
-    require_inside() checks the result."""
-    tar = ["tar", "--extract", "--zstd", "--no-same-owner", "--no-same-permissions"]
-    result = capture([*tar, f"--directory={where}", f"--file={archive}"], umask=0o022)
-    if result.returncode:
-        reason = "; ".join(result.stderr.strip().splitlines()[:2])
-        raise Refusal(f"the archive {archive} cannot be unpacked: {reason}")
-    tree = os.path.join(where, release)
-    contents = os.listdir(where)
-    if contents != [release] or os.path.islink(tree) or not os.path.isdir(tree):
+def read_layers(node: ApplicationHost, wanted: Collection[str], stream: Stream) -> Iterator[str]:
+    """Adds the stream's layers to this host, and yields their names. They outlast an interruption."""
+    with incoming(node) as directory:
+        for name in frames(stream, directory / "archive"):
+            if name not in wanted:
+                raise Refusal(f"layer {name!r} is not part of the release")
+            layers.add(node, name, directory / "archive")
+            yield name
+
+
+def from_layers(node: ApplicationHost, release: str, sha256: str, sizes: Mapping[str, int]) -> list[str]:
+    """Installs the release if this host has all of its layers. Returns the missing ones."""
+    if not layers.missing(node, sizes):
+        with incoming(node) as directory:
+            if layers.link(node, list(sizes), directory / release):
+                _install(node, directory / release, sha256, sizes)
+    return layers.missing(node, sizes)
+
+
+def from_archive(node: ApplicationHost, release: str, sha256: str, archive: pathlib.Path) -> None:
+    """`archive` is in the directory of incoming(). The caller has verified its digest."""
+    where = archive.with_name("unpacked")
+    where.mkdir()
+    layers.extract(archive, where)
+    tree, contents = where / release, os.listdir(where)
+    if contents != [release] or tree.is_symlink() or not tree.is_dir():
         names = ", ".join(contents) or "nothing"
         raise Refusal(f"the archive contains {names} instead of only {release}/; build it again")
-    require_inside(where, release)
+    _install(node, tree, sha256, {})
+
+
+def _install(node: ApplicationHost, tree: pathlib.Path, sha256: str, sizes: Mapping[str, int]) -> None:
+    release = tree.name
+    require_inside(tree.parent, release)
+    require_for_this_host(node, release, tree)
+    static.require(node, release, tree)
+    links.make(node, tree)
+    files.replace(tree / layers.INDEX, json.dumps(sizes))
+    files.replace(tree / "received.json", json.dumps({"sha256": sha256, "received": time.time()}))
+    subprocess.run(["sync", "--file-system", tree], check=True)
+    if (node.releases / release).exists():  # from another build, or partly removed
+        (node.releases / release / "received.json").unlink(missing_ok=True)
+        shutil.rmtree(node.releases / release)
+    os.rename(tree, node.releases / release)
+    static.collect(node)
 
 
 def require_inside(top: pathlib.Path, folder: str) -> None:
@@ -121,11 +122,11 @@ def stays_inside(top: pathlib.Path, folder: str, target: str) -> bool:
     return not os.path.isabs(target) and path.partition("/")[0] == folder.partition("/")[0]
 
 
-def require_for_this_host(node: ApplicationHost, release: str, tree: pathlib.Path, archive: str) -> None:
+def require_for_this_host(node: ApplicationHost, release: str, tree: pathlib.Path) -> None:
     try:
         manifest = json.loads((tree / "release.json").read_text())
     except FileNotFoundError:
-        raise Refusal(f"{archive} contains no {release}/release.json: it is not a release") from None
+        raise Refusal(f"{release} contains no release.json: it is not a release") from None
     if manifest["id"] != release or manifest["application"] != node.application:
         raise Refusal(
             f"the archive is release {manifest['id']} of {manifest['application']}, not {release} "

@@ -11,7 +11,7 @@ from collections.abc import Collection
 from subprocess import DEVNULL
 
 from bulkhead.node.application.memory_use import DROP_IN
-from bulkhead.node.release import host, slices, static, systemd
+from bulkhead.node.release import host, layers, slices, static, systemd
 from bulkhead.node.release.host import ApplicationHost
 
 POOL_UNIT = "# Managed by the role gunicorn."  # the header of the role's files; others are left alone
@@ -34,11 +34,10 @@ def prune(node: ApplicationHost, keep: int, spare_too: Collection[str] = (), *, 
     for release in spare[max(0, keep - len(used - {None})) :]:
         # Delete the record first, so that a partly removed release does not count as installed.
         (node.releases / release / "received.json").unlink()
-        if wait:  # needs no free space
-            shutil.rmtree(node.releases / release)
-        else:
-            (node.releases / release).rename(node.releases / f"{TRASH}{release}-{time.time_ns()}")
+        _discard(node, node.releases / release, wait)
         print(f"removed {release}", flush=True)
+    for layer in layers.unused(node):
+        _discard(node, layer, wait)
     if trash := [str(path) for path in node.releases.glob(f"{TRASH}*")]:  # also from before a reboot
         detach = [] if wait else ["setsid", "--fork", "nice", "-n", "19"]
         # The caller's SSH session stays open while any process has its streams.
@@ -46,6 +45,13 @@ def prune(node: ApplicationHost, keep: int, spare_too: Collection[str] = (), *, 
             [*detach, "rm", "-rf", "--", *trash], stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL, check=False
         )
     static.collect(node)
+
+
+def _discard(node: ApplicationHost, directory: pathlib.Path, wait: bool) -> None:
+    if wait:  # needs no free space
+        shutil.rmtree(directory)
+    else:
+        directory.rename(node.releases / f"{TRASH}{directory.name}-{time.time_ns()}")
 
 
 def in_use(node: ApplicationHost) -> set[str]:

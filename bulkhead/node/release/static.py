@@ -69,14 +69,18 @@ def remove_all_but(made: pathlib.Path | None, node: ApplicationHost) -> None:
             shutil.rmtree(other)
 
 
-def link_files(source: pathlib.Path, place: pathlib.Path) -> None:
-    for top, folders, names in os.walk(source):
-        destination = place / pathlib.Path(top).relative_to(source)
-        if destination.is_file():  # in a newer release
-            folders.clear()
-            continue
-        destination.mkdir(exist_ok=True)
-        for name in names:
-            file = pathlib.Path(top, name)
-            if file.is_file() and not (destination / name).exists():
-                os.link(file.resolve(), destination / name)
+def link_files(source: str | pathlib.Path, place: str | pathlib.Path) -> None:
+    """Adds the files that `place` lacks."""
+    if not os.path.isdir(source):
+        return
+    with os.scandir(place) as existing, os.scandir(source) as entries:
+        is_directory = {entry.name: entry.is_dir() for entry in existing}
+        for entry in entries:
+            destination = f"{place}/{entry.name}"
+            if entry.is_dir(follow_symlinks=False):
+                if entry.name not in is_directory:
+                    os.mkdir(destination)
+                if is_directory.get(entry.name, True):  # unless a newer release has a file there
+                    link_files(entry.path, destination)
+            elif entry.name not in is_directory and os.path.isfile(entry):
+                os.link(os.path.realpath(entry) if entry.is_symlink() else entry, destination)

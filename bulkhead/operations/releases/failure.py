@@ -18,6 +18,7 @@ OWN = re.compile(r"(?:build-)?release: ")  # starts the program's own messages, 
 HINT = re.compile(r"  (?=\S)")  # starts its hint, which follows the message and the further indented output
 FAILURES = "failures"  # in the release store
 KEPT_FILES = 20
+LAST_LINES = 12
 SHORT_LINES = 3  # output up to this length is shown unchanged
 
 
@@ -30,6 +31,24 @@ def failure(host: Host, what: str, answer: Result, *, action: str, hint: str = "
     if everything.count("\n") > SHORT_LINES and (file := _keep(host, action, everything)):
         cause += f"\n  Full output: {file}"
     return HostError(host.name, f"{what}: {cause}", hint=hint)
+
+
+def build_failure(host: Host, what: str, log: str, *, action: str, hint: str) -> HostError:
+    """Like failure(), with the last lines of the step that failed, and then the cause."""
+    lines = log.strip("\n").splitlines() or ["it printed nothing"]
+    start = max((number for number, line in enumerate(lines) if OWN.match(line)), default=None)
+    own = lines if start is None else lines[start:]
+    output = own if start is None else [line[4:] for line in own if line.startswith("    ")]
+    if not output:
+        return failure(host, what, Result("", "\n".join(own), 1), action=action, hint=hint)
+    step = "" if start is None else f": {OWN.sub('', own[0])}"
+    last_line = next((line.strip() for line in reversed(output) if line.strip()), "")
+    cause = find_cause("\n".join(own)) or Cause(last_line)
+    fix = cause.fix or " ".join(line.strip() for line in own if start is not None and HINT.match(line))
+    message = [f"{what}{step}", *(f"    {line}" for line in output[-LAST_LINES:])]
+    if file := _keep(host, action, log):
+        message.append(f"  Full output: {file}")
+    return HostError(host.name, "\n".join([*message, f"  Cause: {Cause(cause.what, fix)}"]), hint=hint)
 
 
 def cause_of(lines: Sequence[str]) -> Cause:

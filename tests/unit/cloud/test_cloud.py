@@ -20,7 +20,8 @@ from bulkhead.cluster.ssh_settings import route_to
 from bulkhead.config.inventory import load
 from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
 from bulkhead.operations.commands.cloud import run
-from bulkhead.operations.releases.store import shared
+from bulkhead.operations.releases.manifest import Manifest
+from bulkhead.operations.releases.store import local, shared
 from bulkhead.status.judge import Finding
 from tests.aws_emulator import Emulator
 from tests.aws_iam import Principal, Request
@@ -180,12 +181,12 @@ def test_policies_grant_exactly_the_permissions_that_calls_need(emulator: Emulat
         changed(groups=SMALL["groups"], backup_bucket="example-backups", release_bucket="example-releases"),
     )
     other = inventory(release_s3=RELEASES, release_store=str(tmp_path / "other"))
-    (tmp_path / "0c7346739492.json").write_text("{}")
+    local.add(tmp_path, Manifest("0c7346739492", "shop", "", "", "", 0, 0, "", ""))
     (tmp_path / "0c7346739492.tar.zst").write_text("archive")
     shared.share(inventory(release_s3=RELEASES, release_store=str(tmp_path)), "0c7346739492")
     shared.fetch(other, "0c7346739492")
     shared.fetch(other, "49e8cf4769d0")  # nobody has it
-    assert sorted(file.name for file in (tmp_path / "other").iterdir()) == [
+    assert sorted(file.name for file in (tmp_path / "other").glob("0c*")) == [
         "0c7346739492.json",
         "0c7346739492.tar.zst",
     ]

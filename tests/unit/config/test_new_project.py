@@ -235,7 +235,6 @@ def test_internal_ports_depend_on_the_application() -> None:
         8407,
         8432,
         8433,
-        8434,
         8435,
         9001,
         9999,

@@ -21,17 +21,14 @@ def failed_unit(directory: Path, state: str) -> Result:
     for name, script in stubs.items():
         (directory / name).write_text(f"#!/bin/sh\n{script}\n")
         (directory / name).chmod(0o755)
-    source = directory / "source.tar.gz"
-    source.touch()
     process = subprocess.run(
-        ["sh", "-c", command_line(BUILDER, ["true"], 60, source=str(source))],
+        ["sh", "-c", command_line(BUILDER, ["true"], 60)],
         env={"PATH": f"{directory}:{os.environ['PATH']}"},
         input="",
         capture_output=True,
         text=True,
         check=False,
     )
-    assert not source.exists()
     return Result(process.stdout, process.stderr, process.returncode)
 
 

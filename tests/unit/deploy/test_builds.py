@@ -12,12 +12,11 @@ from pathlib import Path
 from urllib.parse import quote
 
 import pytest
-from build_fakes import Builder, content, sdist
+from build_fakes import Builder, content, sdist, unpack
 from uv import find_uv_bin
 
 from bulkhead.errors import FailedError
 from bulkhead.node.build_release import environments, tools
-from bulkhead.node.release.receive import unpack
 from bulkhead.operations.releases.build import additions
 from bulkhead.operations.releases.build import run as builds
 from bulkhead.operations.releases.build.run import find_or_build
@@ -410,14 +409,11 @@ def conda():
 
 @only_long
 @pytest.mark.parametrize("version", ["3.12", "3.14"])
-def test_another_python_is_part_of_the_release(builder, shop, conda, version, tmp_path):
+def test_another_python_is_part_of_the_release(builder, shop, conda, version):
     write(shop, {"requirements.txt": pin(sdist(shop / "packages", "tinyshelf")) + "--find-links packages\n"})
     release, _ = build(builder, shop, "tinyshelf", secrets=conda, python=version)
     releases = builder.applications / "shop/releases"
-    incoming = tmp_path / "incoming"  # unpack() needs an empty directory
-    incoming.mkdir()
-    unpack(str(release.archive), release.id, incoming)
-    shutil.move(incoming / release.id, releases)
+    unpack(release, releases / release.id)
     (builder.home / "conda").rename(builder.home / "gone")  # as on a host that is no builder
     try:
         program = (

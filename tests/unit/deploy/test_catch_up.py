@@ -127,7 +127,7 @@ def group(node, tmp_path):
     """`node` is the peer two."""
 
     def respond(request, stream):
-        return transfer.send(node, request, stream) if request else write_json(stream, "hello")
+        return transfer.respond(node, request, stream) if request else write_json(stream, "hello")
 
     group = replace(GROUP, pki=create_pki(tmp_path / "pki"))
     with replace(group, host="two").serve(respond) as server:
@@ -206,7 +206,7 @@ def test_copy_has_the_code_and_no_settings(node, group, tmp_path):
     other.releases.mkdir(parents=True)
     transfer.fetch(other, group, NEW, "original")
     copied = {str(path.relative_to(other.releases / NEW)) for path in (other.releases / NEW).rglob("*")}
-    assert copied == {"app", "app/etc", "release.json", "received.json"}
+    assert copied == {"app", "app/etc", "release.json", "received.json", "layers.json"}
     assert other.require(NEW)["sha256"] == "original"
     with pytest.raises(Refusal, match="does not have"):
         transfer.fetch(other, group, "../etc", "")

@@ -84,9 +84,7 @@ def inventory(tmp_path: Path) -> Inventory:
 
 @pytest.fixture(autouse=True)
 def release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Release:
-    archive = tmp_path / f"{ID}.tar.zst"
-    archive.write_bytes(b"archive")
-    release = Release(Manifest(ID, "shop", "abi", "debian-13", SHA256, 7, 10, "builder1", "today"), archive)
+    release = Release(Manifest(ID, "shop", "abi", "debian-13", SHA256, 7, 10, "builder1", "today"), tmp_path)
     monkeypatch.setattr(prepare, "find_or_build", lambda *_, **__: release)
     return release
 
@@ -122,6 +120,7 @@ class Nodes:
             return Result(json.dumps({"problems": []}), "", 0)
         if arguments[1] == "receive":
             self.received[host.name].add(ID)
+            return Result(json.dumps({"missing": []}), "", 0)
         if arguments[1] == "migrate":
             return Result("Applied one.\n", "", 0)
         if arguments[1] == "switch":
@@ -141,7 +140,7 @@ class Nodes:
             "current": current,
             "previous": self.previous[host],
             "pools": {"web": pool},
-            **dict.fromkeys(("behind", "drained", "free_bytes", "archive_free_bytes")),
+            **dict.fromkeys(("behind", "drained", "free_bytes")),
             "reserve_bytes": 0,
             "mark": {"serial": 0, "missed": []},
             "settings": {"running": {}},
@@ -151,9 +150,6 @@ class Nodes:
 
     def outdated(self) -> list[Host]:
         return []
-
-    def put(self, host: Host, *_: Any, **__: Any) -> None:
-        self.calls.append(f"{host.name} put")
 
     def map_hosts(self, hosts: Any, function: Any, **_: Any) -> dict[str, Any]:
         results: dict[str, Any] = {}
@@ -181,8 +177,8 @@ def test_deploy_uploads_migrates_once_and_switches_one_host_at_a_time(
 ) -> None:
     nodes = Nodes(app1=OLD, app2=OLD)
     output = run(inventory, nodes)
-    assert sorted(nodes.calls[:4]) == ["app1 put", "app1 receive", "app2 put", "app2 receive"]
-    assert nodes.calls[4:] == ["app1 migrate", "app1 switch", "app2 switch", "app1 prune", "app2 prune"]
+    assert sorted(nodes.calls[:2]) == ["app1 receive", "app2 receive"]
+    assert nodes.calls[2:] == ["app1 migrate", "app1 switch", "app2 switch", "app1 prune", "app2 prune"]
     assert any("[1/5]" in line for line in output)
     assert output[-1].startswith(f"Deployed {ID} to 2 hosts in ")
     first, *steps, last = ledger(tmp_path)

@@ -246,20 +246,17 @@ def test_full_release_disk_is_refused() -> None:
     assert "prune --keep 2" in refused(cluster_facts(nodes=more))
 
 
-def test_full_archive_disk_is_refused() -> None:
-    """/var can be another file system than /srv."""
-    roomy = nodes(["app1"], free_bytes=10**12, archive_free_bytes=10**12, sha256={OLD: "o"})
-    require_sound(
-        cluster_facts(nodes=roomy),
-        TARGET,
-        POOLS,
-        max_failed=0,
-        has_balancers=True,
-        repairs=False,
-        marked=frozenset(),
-    )
-    small = nodes(["app1"], free_bytes=10**12, archive_free_bytes=5_000_000, sha256={OLD: "o"})
-    assert "app1 has 5 MB free in /var/tmp" in refused(cluster_facts(nodes=small))
+def test_disk_needs_room_only_for_what_the_host_lacks() -> None:
+    facts = cluster_facts(nodes=nodes(["app1"], free_bytes=10**9, sha256={OLD: "o"}))
+    options: dict[str, Any] = {
+        "max_failed": 0,
+        "has_balancers": True,
+        "repairs": False,
+        "marked": frozenset(),
+    }
+    require_sound(facts, replace(TARGET, needed_bytes={"app1": 10**6, "app2": 10**10}), POOLS, **options)
+    with pytest.raises(RefusedError, match="app1 has 1000 MB free"):
+        require_sound(facts, replace(TARGET, needed_bytes={"app1": 10**9}), POOLS, **options)
 
 
 def test_unreachable_hosts_count_against_max_failed() -> None:

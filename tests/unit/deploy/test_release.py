@@ -12,7 +12,7 @@ import pytest
 
 from bulkhead.config.description.application import Application, parse
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations.releases.build.inputs import release_id, source_archive
+from bulkhead.operations.releases.build.inputs import release_id, source_layers
 from bulkhead.operations.releases.build.source import source_files
 from bulkhead.operations.releases.manifest import Manifest, Platform
 from bulkhead.operations.releases.store.local import file_digest, require_stored, stored
@@ -148,8 +148,9 @@ def test_a_link_that_leaves_the_source_is_refused(source: Path, target: str) -> 
     assert target in str(refusal.value)
 
 
-def test_source_archive_keeps_content_modes_and_links(source: Path) -> None:
-    with tarfile.open(fileobj=io.BytesIO(source_archive(source_files(source)))) as tar:
+def test_source_layers_keep_content_modes_and_links(source: Path) -> None:
+    archives = b"".join(source_layers(source_files(source)).values())
+    with tarfile.open(fileobj=io.BytesIO(archives), ignore_zeros=True) as tar:
         entries = {entry.name: entry for entry in tar.getmembers()}
         module = tar.extractfile("package/module.py")
         assert module is not None

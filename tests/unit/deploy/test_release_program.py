@@ -33,7 +33,6 @@ from bulkhead.node.release import (
 )
 from bulkhead.node.release.commands import LastingOutput
 from bulkhead.node.release.journal import without_frames, without_repeats
-from bulkhead.node.release.receive import unpack
 
 
 def test_only_the_innermost_frame_of_a_traceback_is_kept() -> None:
@@ -459,47 +458,6 @@ def test_release_in_use_by_a_process_is_not_pruned(
             process.kill()
             process.communicate()
     assert capsys.readouterr().out == "removed cccccccccccc\n"
-
-
-def archive(directory: Path, commands: str) -> Path:
-    """An archive that these commands create. `$id` is the release id."""
-    (directory / "made").mkdir()
-    packed = f"id={ID}; umask 0; {{ {commands}; }} | zstd --quiet -o ../archive"
-    subprocess.run(["bash", "-c", packed], cwd=directory / "made", check=True)
-    (directory / "out").mkdir()
-    return directory / "archive"
-
-
-ID = "0123456789ab"
-
-
-def test_unpacked_files_are_world_readable_and_only_owner_writable(tmp_path: Path) -> None:
-    packed = archive(tmp_path, "mkdir $id; touch $id/file; chmod 6777 $id/file; tar --create $id")
-    before = os.umask(0o077)  # root's umask on a hardened host
-    try:
-        unpack(packed, ID, tmp_path / "out")
-    finally:
-        os.umask(before)
-    assert (tmp_path / "out" / ID / "file").stat().st_mode & 0o7777 == 0o755
-
-
-@pytest.mark.parametrize(
-    "commands",
-    [
-        "mkdir $id; touch ../beside; tar --create --absolute-names $id ../beside",
-        "mkdir $id other; tar --create $id other",
-        "mkdir $id; ln -s /etc $id/etc; tar --create $id",
-        "mkdir $id; ln -s ../../out $id/up; tar --create $id",
-        "ln -s /etc $id; tar --create $id",
-        "mkdir $id; mkfifo $id/pipe; tar --create $id",
-        "tar --create --files-from=/dev/null",
-        "echo no archive",
-    ],
-)
-def test_invalid_archive_is_refused(commands: str, tmp_path: Path) -> None:
-    packed = archive(tmp_path, commands)
-    with pytest.raises(Refusal, match="the archive"):
-        unpack(packed, ID, tmp_path / "out")
 
 
 @pytest.mark.parametrize(("action", "operands"), [("run", []), ("after", ["0123456789ab"])])

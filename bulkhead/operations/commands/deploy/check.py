@@ -29,10 +29,7 @@ def operate(
     settings = environment.of_hosts(inventory, [host], only_secrets=False)
     with operation.locked(connections) as actions:
         release = find_or_build(inventory, connections, say)
-        have_packages = [host.name] if release.manifest.packages in node.packages else []
-        cluster = RealDeployCluster(
-            inventory, connections, actions, application, release, settings, have_packages
-        )
+        cluster = RealDeployCluster(inventory, connections, actions, application, release, settings)
         if release.id not in node.sha256 and isinstance(
             error := cluster.send([host.name], say)[host.name], Error
         ):

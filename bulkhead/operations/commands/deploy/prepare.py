@@ -30,6 +30,7 @@ from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.manifest import Release
 from bulkhead.operations.releases.store.local import RELEASE_ID, manifest_of, require_stored, stored
 from bulkhead.operations.releases.store.shared import fetch
+from bulkhead.operations.releases.store.staging import needed_bytes
 from bulkhead.operations.tiers.application import facts
 from bulkhead.operations.tiers.application.cluster import RealDeployCluster
 from bulkhead.operations.tiers.application.hosts import AppNode, Target
@@ -191,11 +192,15 @@ def prepare(
             require_stored(store_of(inventory), request.release)
             if request.release
             else find_or_build(
-                _with_source(inventory, request.source), connections, say, revision=request.ref or ""
+                _with_source(inventory, request.source),
+                connections,
+                say,
+                revision=request.ref or "",
+                known=known,
             )
         )
         assert release is not None
-        target = _target(release)
+        target = _target(release, cluster_facts)
     else:
         wanted = last.release if request.resume and last is not None else request.release
         previous = [node.previous for node in cluster_facts.nodes.values()]
@@ -212,14 +217,7 @@ def prepare(
         host: {"secrets": all_settings[host]["secrets"]} if operation == ROLLBACK else all_settings[host]
         for host in cluster_facts.nodes
     }
-    have_packages = [
-        host
-        for host, node in cluster_facts.nodes.items()
-        if release and release.manifest.packages in node.packages
-    ]
-    cluster = RealDeployCluster(
-        inventory, connections, actions, application, release, own_settings, have_packages
-    )
+    cluster = RealDeployCluster(inventory, connections, actions, application, release, own_settings)
     cluster.known = known
     plan = make_plan(
         operation,
@@ -304,10 +302,11 @@ def _existing(
             f"Release {release} is not on {', '.join(lacking)}, and not in the release store {store}.",
             hint=resume._pick_release(inventory.command_line),
         )
-    return _target(archived), archived
+    return _target(archived, cluster_facts), archived
 
 
-def _target(release: Release) -> Target:
+def _target(release: Release, cluster_facts: facts.DeployFacts) -> Target:
     manifest = release.manifest
     description = f"{manifest.bytes / 1e6:.1f} MB, built {manifest.built_at}"
-    return Target(manifest.id, manifest.sha256, manifest.bytes, manifest.unpacked_bytes, description)
+    needed = {host: needed_bytes(release, node.sha256) for host, node in cluster_facts.nodes.items()}
+    return Target(manifest.id, manifest.sha256, needed, description)

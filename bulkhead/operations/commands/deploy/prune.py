@@ -8,7 +8,7 @@ from pathlib import Path
 
 from bulkhead.cluster import ledger
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan
-from bulkhead.operations.releases.store.local import newest_only
+from bulkhead.operations.releases.store.local import newest_only, prune
 from bulkhead.terminal.text import plural
 
 TIMELINES = "timelines"
@@ -34,18 +34,12 @@ def here(store: Path, spare: Collection[str], keep: int, say: Callable[[str], No
     """Prunes the controller's store, which keeps as many releases and timelines as a host keeps releases. A
     failure is only reported."""
     try:
-        kept = {*spare, *elsewhere(store)}
-        manifests = sorted(store.glob("*.json"), key=lambda manifest: manifest.stat().st_mtime, reverse=True)
-        removable = [manifest for manifest in manifests if manifest.stem not in kept]
-        expired = removable[max(0, keep - (len(manifests) - len(removable))) :]
-        for manifest in expired:
-            manifest.unlink()  # first: an archive without its manifest does not count as a release
-            manifest.with_name(f"{manifest.stem}.tar.zst").unlink(missing_ok=True)
+        expired = prune(store, {*spare, *elsewhere(store)}, keep)
         timelines = newest_only(store / TIMELINES, "*.svg", keep)
     except OSError as error:
         say(f"Could not remove old releases from {store}: {error}")
         return
-    removed = [f"releases {', '.join(manifest.stem for manifest in expired)}"] if expired else []
+    removed = [f"releases {', '.join(expired)}"] if expired else []
     removed += [plural(len(timelines), "old timeline")] if timelines else []
     if removed:
         say(f"Removed from {store}: {' and '.join(removed)}")

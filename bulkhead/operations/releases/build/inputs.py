@@ -7,14 +7,14 @@ import io
 import json
 import os
 import tarfile
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from bulkhead.config import places
 from bulkhead.config.description.application import Application
 from bulkhead.errors import SettingsError
-from bulkhead.node import build_release
+from bulkhead.node import build_release, layers
 from bulkhead.operations.releases.build import local_files, modules, requirements, source
 from bulkhead.operations.releases.build.requirements import Requirements
 from bulkhead.operations.releases.build.source import Source, SourceFile, source_files
@@ -99,7 +99,8 @@ def release_id(
         "modules": modules.files(),
         # A change of the build program may change the result.
         "build_program": [
-            hashlib.sha256(file.read_bytes()).hexdigest() for file in sorted(BUILD_PROGRAM.glob("*.py"))
+            hashlib.sha256(file.read_bytes()).hexdigest()
+            for file in (*sorted(BUILD_PROGRAM.glob("*.py")), Path(layers.__file__))
         ],
     }
     digest.update(json.dumps(inputs, sort_keys=True).encode())
@@ -124,9 +125,17 @@ def lock_key(inputs: Inputs, platform: Platform, python: str = "") -> str:
     return digest.hexdigest()[:12]
 
 
-def source_archive(files: Sequence[SourceFile]) -> bytes:
+def source_layers(files: Sequence[SourceFile]) -> dict[str, bytes]:
+    """Returns tar files of the source, by their SHA-256."""
+    by_path = {file.path: file for file in files}
+    entries = (layers.Entry(file.path, file.mode, len(file.content), "") for file in files)
+    archives = (_tar(by_path[entry.path] for entry in layer) for layer in layers.split(entries, depth=1))
+    return {hashlib.sha256(archive).hexdigest(): archive for archive in archives}
+
+
+def _tar(files: Iterable[SourceFile]) -> bytes:
     buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w:gz", compresslevel=1) as tar:
+    with tarfile.open(fileobj=buffer, mode="w") as tar:
         for file in files:
             entry = tarfile.TarInfo(file.path)
             entry.mode = 0o755 if file.mode == "x" else 0o644

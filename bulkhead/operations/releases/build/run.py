@@ -2,35 +2,30 @@
 
 from __future__ import annotations
 
-import contextlib
-import json
 import time
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.programs import Program
 from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Host, Inventory, store_of
 from bulkhead.config.sources.ansible_values import resolved
 from bulkhead.config.tiers import tiers_of
 from bulkhead.errors import HostError, SettingsError, UnreachableError
 from bulkhead.node.credentials import is_ambiguous
-from bulkhead.operations.releases.build import additions, inputs, modules, unit
-from bulkhead.operations.releases.build.inputs import Inputs, lock_key, release_id, source_archive
+from bulkhead.node.layers import identity
+from bulkhead.operations.releases.build import additions, inputs, modules
+from bulkhead.operations.releases.build.inputs import Inputs, lock_key, release_id
 from bulkhead.operations.releases.build.placeholders import placeholders
 from bulkhead.operations.releases.build.poetry import allows
+from bulkhead.operations.releases.build.session import ON_BUILDER, Session
 from bulkhead.operations.releases.build.source import SourceFile
-from bulkhead.operations.releases.failure import failure
-from bulkhead.operations.releases.manifest import Manifest, Platform, Release, Say
+from bulkhead.operations.releases.known_warnings import BUILD, RELEASE, SOURCE, KnownWarnings
+from bulkhead.operations.releases.manifest import Layer, Manifest, Platform, Release, Say, layer_file
 from bulkhead.operations.releases.migration_risks import risks
 from bulkhead.operations.releases.migrations import is_migration
-from bulkhead.operations.releases.store.local import add, file_digest, keep_lock, lock_file, stored
+from bulkhead.operations.releases.store.local import add, adding, intact_layers, keep_lock, lock_file, stored
 from bulkhead.operations.releases.store.shared import fetch, share
-
-ON_BUILDER = Program("build-release")
-BUILD_TIMEOUT_SECONDS = 3600  # the first build of packages without wheels can take most of it
 
 
 def builder_of(inventory: Inventory) -> Host:
@@ -70,7 +65,14 @@ def _about(connections: Connections, builder: Host) -> tuple[Platform, str]:
     return Platform(about["python_abi"], about["system"]), about["python"]
 
 
-def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, revision: str = "") -> Release:
+def find_or_build(
+    inventory: Inventory,
+    connections: Connections,
+    say: Say,
+    *,
+    revision: str = "",
+    known: KnownWarnings | None = None,
+) -> Release:
     """Returns the release of the current source, or of a revision. Builds it unless the store has it."""
     application = inventory.checked_application()
     builder = _reachable_builder(inventory, connections, say)
@@ -78,17 +80,16 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
     build_inputs = inputs.read(
         application, revision, inventory.variables.get("application_environment") or ()
     )
-    for warning in build_inputs.warnings:
-        say(warning)
+    known = known or KnownWarnings()
+    known.report(SOURCE, build_inputs.warnings, say)
     common = {"python": application.python or "", "secrets": secrets}
     platform, python = _about(connections, builder)
+    store = store_of(inventory)
+    session = Session(connections, builder, store, say)
     bundled = ""  # the Python version that the release bundles, if it is not the builder's
     if application.python and not f"{python}.".startswith(f"{application.python}."):
         problem = f"Python {application.python} could not be installed"
-        python = bundled = _run(
-            builder, connections, "python", {**common, "id": "python"}, (), problem
-        ).strip()
-    store = store_of(inventory)
+        python = bundled = session.run("python", common, problem)
     resolved_lock = ""
     if build_inputs.requirements.lock:
         lock = build_inputs.requirements.lock(python)
@@ -96,7 +97,7 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
         file = lock_file(store, application.name, lock_key(build_inputs, platform, bundled))
         if not file.exists():
             say(f"{build_inputs.requirements.file} has no hashes. Resolving its packages on {builder.name}")
-            keep_lock(file, _resolve(build_inputs, file.stem, builder, connections, common))
+            keep_lock(file, _resolve(build_inputs, file.stem, session, common))
             say(f"Locked them in {file}. Releases with the same requirements reuse this lock.")
         lock, resolved_lock = file.read_text(), file.name
     has_bucket = bool(inventory.variables.get("uploads_s3") or inventory.hosts("object_stores"))
@@ -112,8 +113,7 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
             f"The project requires Python {build_inputs.requirements.python}, but the build uses {python}. "
             "If packages fail to install, set application.python."
         )
-    for note in notes:
-        say(note)
+    known.report(BUILD, notes, say)
     say(f"Building release {release} on {builder.name}")
     varying = inventory.variables.get("application_environment", {})
     order = {
@@ -130,11 +130,9 @@ def find_or_build(inventory: Inventory, connections: Connections, say: Say, *, r
         application,
         build_inputs.files,
         release,
-        builder,
-        connections,
-        store,
-        say,
+        session,
         order=order,
+        known=known,
         commit=build_inputs.commit,
         lock=resolved_lock,
         shares_host=any(tier.runs_application for tier in tiers_of(inventory, builder.name)),
@@ -162,9 +160,7 @@ def secrets_of(builder: Host) -> dict[str, str]:
     return secrets
 
 
-def _resolve(
-    build_inputs: Inputs, name: str, builder: Host, connections: Connections, common: Mapping[str, Any]
-) -> str:
+def _resolve(build_inputs: Inputs, name: str, session: Session, common: Mapping[str, Any]) -> str:
     """Resolves requirements without hashes into a lock."""
     requirements = build_inputs.requirements
     order = {
@@ -174,9 +170,7 @@ def _resolve(
         "wanted": requirements.wanted,
         "files": requirements.files,
     }
-    lines = _run(
-        builder, connections, "lock", order, build_inputs.files, "the packages could not be resolved"
-    )
+    lines: str = session.run("lock", order, "the packages could not be resolved", build_inputs.files)
     return "".join(f"{line}\n" for line in requirements.options) + lines
 
 
@@ -184,12 +178,10 @@ def build(
     application: Application,
     files: Sequence[SourceFile],
     release: str,
-    builder: Host,
-    connections: Connections,
-    store: Path,
-    say: Say,
+    session: Session,
     *,
     order: Mapping[str, Any],
+    known: KnownWarnings,
     commit: str = "",
     lock: str = "",
     shares_host: bool = False,
@@ -211,80 +203,39 @@ def build(
     hidden = (
         [f"BindPaths=/srv/{application.name}/build:/srv/{application.name}/releases"] if shares_host else []
     )
-    packed = f"{unit.home_of(builder)}/{release}.tar.zst"
-    archive = store / f"{release}.tar.zst"
-    try:
-        problem = f"release {release} could not be built"
-        output = _run(builder, connections, "build", request, files, problem, hidden)
-        built: Mapping[str, Any] = json.loads(output)
-        store.mkdir(parents=True, exist_ok=True)
-        unit.download(connections, builder, packed, archive, built["bytes"])
-    except BaseException:
-        with contextlib.suppress(HostError):  # the first error has the cause
-            unit.remove(connections, builder, packed)
-        raise
-    for note in built.get("notes", ()):
-        say(note)
+    store, problem = session.store, f"release {release} could not be built"
     prefix = f"{directory}/" if (directory := order["directory"]) else ""
     own = {file.path.removeprefix(prefix): file.content for file in files if file.path.startswith(prefix)}
     migrations = {path: risks(content) for path, content in own.items() if is_migration(path)}
-    manifest = Manifest(
-        id=release,
-        application=application.name,
-        python_abi=built["python_abi"],
-        system=built["system"],
-        sha256=built["sha256"],
-        bytes=built["bytes"],
-        unpacked_bytes=built["unpacked_bytes"],
-        built_on=builder.name,
-        built_at=time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
-        commit=commit,
-        migrations=list(migrations),
-        migration_risks={path: lines for path, lines in migrations.items() if lines},
-        lock=lock,
-        packages=built["packages"],
-        head_bytes=built["head_bytes"],
-        head_sha256=built["head_sha256"],
-    )
-    digest = file_digest(archive)
-    if digest != manifest.sha256:
-        archive.unlink()
-        raise HostError(
-            builder.name,
-            f"the archive was corrupted during the download: its sha256 is {digest}, not {manifest.sha256}.",
-            hint="Deploy again.",
+    with adding(store):
+        present = intact_layers(store)
+        built = session.run("build", request | {"known": list(present)}, problem, files, hidden)
+        digests = present | session.downloaded
+        layers = tuple(
+            Layer(name, digests[name], (store / layer_file(name, digests[name])).stat().st_size, size)
+            for name, size in built["layers"].items()
         )
-    add(store, Release(manifest, archive))
-    say(f"Built in {time.monotonic() - started:.0f} s, {manifest.bytes / 1e6:.1f} MB")
-    return Release(manifest, archive)
-
-
-def _run(
-    builder: Host,
-    connections: Connections,
-    command: str,
-    order: Mapping[str, Any],
-    files: Sequence[SourceFile],
-    problem: str,
-    properties: Sequence[str] = (),
-) -> str:
-    """Uploads the source and runs a command of the build program. The request may contain secrets, so it is
-    passed on standard input."""
-    source = unit.upload(connections, builder, source_archive(files))
-    result = connections.run(
-        builder,
-        unit.command_line(builder, ON_BUILDER.argv(command), BUILD_TIMEOUT_SECONDS, properties, source),
-        input=json.dumps({**order, "source": source}),
-        shown=f"{ON_BUILDER} {command}",
-        timeout_seconds=BUILD_TIMEOUT_SECONDS,
-        check=False,
-    )
-    if result.code:
-        raise unit.memory_error(builder, problem, result) or failure(
-            builder,
-            problem,
-            result,
-            action=command,
-            hint="No host was changed. Fix the cause, then deploy again.",
+        manifest = Manifest(
+            id=release,
+            application=application.name,
+            python_abi=built["python_abi"],
+            system=built["system"],
+            sha256=identity(built["layers"]),
+            bytes=sum(layer.bytes for layer in layers),
+            unpacked_bytes=sum(layer.unpacked_bytes for layer in layers),
+            built_on=session.builder.name,
+            built_at=time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
+            commit=commit,
+            migrations=list(migrations),
+            migration_risks={path: lines for path, lines in migrations.items() if lines},
+            lock=lock,
+            layers=layers,
         )
-    return result.stdout
+        add(store, manifest)
+    known.report(RELEASE, built["notes"], session.say)
+    new = sum(layer.bytes for layer in layers if layer.name not in present)
+    session.say(
+        f"Built in {time.monotonic() - started:.0f} s, {manifest.bytes / 1e6:.1f} MB, "
+        f"of which {new / 1e6:.1f} MB are new"
+    )
+    return Release(manifest, store)

@@ -6,19 +6,15 @@ the limits and the network rules to these units, in a drop-in.
 
 from __future__ import annotations
 
-import os
 import re
 import secrets
 import shlex
 from collections.abc import Sequence
-from pathlib import Path
 
-from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections, Result
+from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host
 from bulkhead.errors import HostError
-from bulkhead.operations.releases.manifest import transfer_seconds
 
-SOURCES = "/var/cache/bulkhead-sources"  # only root can write to it
 PROPERTIES = (
     # Other types count an exit by SIGINT or SIGTERM as a success.
     "Type=oneshot",
@@ -36,16 +32,15 @@ PROPERTIES = (
     "TimeoutStopSec=15",
 )
 # Without a terminal, sshd sends no signal when a session closes. It closes standard output, which makes
-# `tail` fail. Arguments: the unit, a file to remove afterwards, and the options of systemd-run.
+# `tail` fail. Arguments: the unit, and the options of systemd-run.
 SUPERVISE = """\
-unit=$1 upload=$2; shift 2
+unit=$1; shift
 exec 3<&0
 systemd-run --quiet --wait --pipe --expand-environment=no --unit="$unit" "$@" <&3 &
 client=$!
 tail --follow --sleep-interval=0.05 --pid=$client /dev/null ||
     { kill $client; systemctl stop "$unit" 2>/dev/null; }
 wait $client 2>/dev/null; code=$?
-[ -z "$upload" ] || rm -f -- "$upload"
 [ $code != 0 ] || exit 0
 state=$(systemctl show --property=Result,MemoryMax "$unit")
 systemctl reset-failed "$unit" 2>/dev/null
@@ -64,9 +59,9 @@ def _user_of(builder: Host) -> str:
 
 
 def command_line(
-    builder: Host, command: Sequence[str], seconds: float, properties: Sequence[str] = (), source: str = ""
+    builder: Host, command: Sequence[str], seconds: float, properties: Sequence[str] = ()
 ) -> str:
-    """Returns root's shell command that runs `command` in a unit, and then removes the file `source`."""
+    """Returns root's shell command that runs `command` in a unit."""
     user = _user_of(builder)
     settings = (
         *PROPERTIES,
@@ -78,38 +73,7 @@ def command_line(
     )
     unit = f"bulkhead-build{builder.suffix}-{secrets.token_hex(6)}.service"
     options = [f"--property={setting}" for setting in settings]
-    return shlex.join(["sh", "-c", SUPERVISE, "build", unit, source, *options, "--", *command])
-
-
-def upload(connections: Connections, builder: Host, archive: bytes) -> str:
-    """Uploads a source archive for the build user to read. Returns its path."""
-    # A lost connection can leave an upload behind.
-    connections.run(builder, f"install -d -m 755 {SOURCES} && find {SOURCES} -type f -mtime +0 -delete")
-    path = f"{SOURCES}/{secrets.token_hex(6)}.tar.gz"
-    seconds = transfer_seconds(len(archive))
-    connections.put(builder, archive, path, group=_user_of(builder), mode=0o640, timeout_seconds=seconds)
-    return path
-
-
-def download(connections: Connections, builder: Host, path: str, target: Path, size: int) -> None:
-    """Moves a file of the build user to the controller."""
-    seconds = transfer_seconds(size)
-    command = command_line(builder, ["sh", "-c", 'cat -- "$1" && rm -- "$1"', "download", path], seconds)
-    partial = target.with_name(f".{target.name}.{os.getpid()}.part")
-    try:
-        with partial.open("wb") as file:
-            connections.follow(
-                builder, f"sudo -n -- {command}", file.write, input="", seconds=seconds, shown=f"read {path}"
-            )
-        partial.replace(target)
-    finally:
-        partial.unlink(missing_ok=True)
-
-
-def remove(connections: Connections, builder: Host, path: str) -> None:
-    """Removes a file of the build user."""
-    command = command_line(builder, ["rm", "-f", "--", path], COMMAND_TIMEOUT_SECONDS)
-    connections.run(builder, command, shown=f"remove {path}")
+    return shlex.join(["sh", "-c", SUPERVISE, "build", unit, *options, "--", *command])
 
 
 def memory_error(builder: Host, problem: str, result: Result) -> HostError | None:

@@ -3,45 +3,63 @@ build."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import tempfile
+from collections.abc import Callable, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from bulkhead.config.cloud import ReleaseBucket
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.schema import plain, problems_with
-from bulkhead.errors import SettingsError
+from bulkhead.errors import FailedError, SettingsError
+from bulkhead.operations.releases.store.local import adding, manifest_of
 
 if TYPE_CHECKING:
     from bulkhead.cluster.aws.objects import Objects
 
+PARALLEL_FILES = 16
+
 
 def fetch(inventory: Inventory, release: str) -> None:
-    """Downloads a release from the bucket to the controller's store, unless it is already there."""
-    store, bucket = store_of(inventory), _bucket(inventory)
-    archive, manifest = _files(release)
-    if (
-        bucket is None
-        or ((store / manifest).exists() and (store / archive).exists())
-        or not bucket.has(inventory.footprint.store_key(manifest))
-    ):
+    """Downloads the files of a release that the controller's store lacks, if the bucket has the release."""
+    store, key, name = store_of(inventory), inventory.footprint.store_key, f"{release}.json"
+    own = manifest_of(store, release)
+    if own and all((store / file).exists() for file in own.files):
         return
-    store.mkdir(parents=True, exist_ok=True)
-    for name in (archive, manifest):  # an archive without its manifest counts as incomplete
-        bucket.get(inventory.footprint.store_key(name), store / name)
+    bucket = _bucket(inventory)
+    if bucket is None or not bucket.has(key(name)):
+        return
+    with adding(store), tempfile.TemporaryDirectory(dir=store, prefix=".") as scratch:
+        bucket.get(key(name), Path(scratch, name))
+        manifest = manifest_of(Path(scratch), release)
+        if manifest is None or manifest.id != release:
+            raise FailedError(f"{key(name)} in the bucket of release_s3 is not the manifest of {release}.")
+        missing = [file for file in manifest.files if not (store / file).exists()]
+        _in_parallel(lambda file: bucket.get(key(file), store / file), missing)
+        Path(scratch, name).replace(store / name)
 
 
 def share(inventory: Inventory, release: str) -> None:
-    """Uploads a release from the controller's store to the bucket, unless it is already there."""
+    """Uploads the files of a stored release that the bucket lacks."""
+    store, key, name = store_of(inventory), inventory.footprint.store_key, f"{release}.json"
     bucket = _bucket(inventory)
-    archive, manifest = _files(release)
-    if bucket is None or bucket.has(inventory.footprint.store_key(manifest)):
+    if bucket is None or bucket.has(key(name)):
         return
-    for name in (archive, manifest):
-        bucket.put(store_of(inventory) / name, inventory.footprint.store_key(name))
+    manifest = manifest_of(store, release)
+    assert manifest is not None
+
+    def upload(file: str) -> None:
+        if not bucket.has(key(file)):
+            bucket.put(store / file, key(file))
+
+    _in_parallel(upload, manifest.files)
+    bucket.put(store / name, key(name))  # last: it tells others that the release is complete
 
 
-def _files(release: str) -> tuple[str, str]:
-    return f"{release}.tar.zst", f"{release}.json"
+def _in_parallel(transfer: Callable[[str], None], files: Iterable[str]) -> None:
+    with ThreadPoolExecutor(PARALLEL_FILES) as pool:
+        list(pool.map(transfer, files))
 
 
 def _bucket(inventory: Inventory) -> Objects | None:

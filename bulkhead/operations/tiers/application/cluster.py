@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from bulkhead.cluster.connections import Connections
@@ -27,8 +27,6 @@ from bulkhead.operations.tiers.application.facts import application_hosts
 from bulkhead.operations.tiers.application.hosts import Target
 from bulkhead.status.outside import public_names
 
-RECEIVE_TIMEOUT_SECONDS = 300
-SLOWEST_DISK = 5_000_000  # bytes per second
 MIGRATE_DEADLINE_SECONDS = 900  # default of the role release
 MARGIN_SECONDS = 60  # what the program and systemd add to a deadline
 LEASE_TIMEOUT_SECONDS = 10
@@ -47,13 +45,11 @@ class RealDeployCluster(RealPools):
         application: Application,
         release: Release | None = None,
         settings: Mapping[str, Settings] | None = None,
-        have_packages: Collection[str] = (),
     ) -> None:
         super().__init__(inventory, connections, actions, application)
         self._application = application
         self._release = release  # has the archive to send; None if every host has the release
         self._settings = settings or {}
-        self._have_packages = have_packages  # hosts with those of the release
         self.known = KnownWarnings()
         # Read here, so that an invalid setting is an error before anything is switched.
         self._switch_seconds, self._migrate_seconds = self._deadlines()
@@ -63,15 +59,8 @@ class RealDeployCluster(RealPools):
         if self._release is None:
             reason = "it does not have the release, and the release store has no archive of it."
             return {host: HostError(host, reason) for host in hosts}
-        seconds = RECEIVE_TIMEOUT_SECONDS + self._release.manifest.unpacked_bytes / SLOWEST_DISK
         return stage(
-            self._connections,
-            self._actions,
-            self._release,
-            [self._inventory.host(host) for host in hosts],
-            have_packages=self._have_packages,
-            receive=lambda host, command: call(self._actions, host, command, seconds),
-            say=say,
+            self._connections, self._actions, self._release, [*map(self._inventory.host, hosts)], say
         )
 
     def configure(self, hosts: Sequence[str], release: str) -> Results:

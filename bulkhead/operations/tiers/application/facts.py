@@ -15,7 +15,7 @@ from bulkhead.config.description.background import needs_workers, services_of
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import CommandError, Error, HostError, RefusedError
-from bulkhead.operations.releases.manifest import ARCHIVES, PROGRAM
+from bulkhead.operations.releases.manifest import PROGRAM
 from bulkhead.operations.tiers.app_servers.pools import (
     Balancers,
     Mark,
@@ -139,7 +139,6 @@ def node_of(
         workers_drained=drained,
         free_bytes=listing["free_bytes"],
         reserve_bytes=listing["reserve_bytes"],
-        archive_free_bytes=listing["archive_free_bytes"],
         settings=listing["settings"]["running"],
         description=listing["description"],
         mark_serial=mark["serial"],
@@ -147,9 +146,6 @@ def node_of(
         missed=missed,
         unfinished=rollout.get("release"),
         settles_on=rollout.get("fallback") or rollout.get("release"),
-        packages=frozenset(
-            record["packages"] for record in listing["releases"].values() if record and record.get("packages")
-        ),
     )
 
 
@@ -228,15 +224,7 @@ def _require_space(
     for node in facts.nodes.values():
         if target.id in node.sha256 or node.free_bytes is None:
             continue
-        needed = target.unpacked_bytes + SPARE_BYTES
-        if node.archive_free_bytes is None:
-            needed += target.bytes
-        elif node.archive_free_bytes < target.bytes + SPARE_BYTES:
-            raise RefusedError(
-                f"{node.host} has {node.archive_free_bytes / 1e6:.0f} MB free in {ARCHIVES}, and the archive "
-                f"of release {target.id} needs {(target.bytes + SPARE_BYTES) / 1e6:.0f} MB there.",
-                hint=f"Free some space. To check it: {on(node.host, f'df -h {ARCHIVES}')}",
-            )
+        needed = target.needed_bytes.get(node.host, 0) + SPARE_BYTES
         if node.free_bytes < needed + node.reserve_bytes:
             removable = set(node.sha256) - {node.current, node.previous}
             prune = f"Remove old releases: {on(node.host, f'sudo {PROGRAM}{suffix} prune --keep 2')}"

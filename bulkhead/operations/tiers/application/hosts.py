@@ -19,12 +19,10 @@ class AppNode:
     has_queues: bool = False
     workers_drained: bool = False  # an operator has stopped its background work
     free_bytes: int | None = None
-    archive_free_bytes: int | None = None  # where archives arrive, if that is another file system
     has_singles: bool = False  # commands that run once in the cluster
     settings: Mapping[str, str] = field(default_factory=dict)  # digests of the live ones
     description: Mapping[str, str] = field(default_factory=dict)  # digests of the converged fields
     changed_settings: tuple[str, ...] = ()  # names of those that this operation changes
-    packages: frozenset[str] = frozenset()  # digests of those that its releases can share
     mark_serial: int = 0  # see node/release/marks.py
     marks_others: bool = False  # its mark names hosts that have missed a deploy
     missed: str | None = None  # the live release, until this host has caught up with it
@@ -49,6 +47,5 @@ class Target:
 
     id: str
     sha256: str
-    bytes: int = 0
-    unpacked_bytes: int = 0
+    needed_bytes: Mapping[str, int] = field(default_factory=dict, compare=False)  # of disk, by host
     description: str = ""  # its size and date, for the screen
