@@ -15,7 +15,9 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster.waiting import poll_until
+from bulkhead.node.application.gates import ACCEPTING, CONSUMER, NEXT, USE_NEXT
 from bulkhead.node.application.private_door import Connection
+from bulkhead.node.release.instances import move
 
 ROOT = Path(__file__).resolve().parents[1]
 EXAMPLE = ROOT / "molecule/gunicorn/files/example"
@@ -75,7 +77,7 @@ class Pool:
 
     def start(self, release: str) -> None:
         """Returns when the instance responds on its private socket."""
-        runtime = self.directory / release
+        runtime = self.directory / f"web@{release}"
         shutil.rmtree(runtime, ignore_errors=True)
         runtime.mkdir()
         private = self.directory / f"{release}.ready.sock"
@@ -93,19 +95,23 @@ class Pool:
                 stderr=log,
                 env={
                     "PATH": os.environ["PATH"], "LISTEN_FDS": "2", "PYTHONDONTWRITEBYTECODE": "1",
-                    "RUNTIME_DIRECTORY": str(runtime), "RELEASE_ID": release, "NODE_NAME": "app1",
-                    "RELEASE_CURRENT": str(self.directory / "current"),
+                    "RUNTIME_DIRECTORY": str(runtime), "RELEASE_ID": release.partition("-")[0],
+                    "RELEASE_CURRENT": str(self.directory / "current"), "NODE_NAME": release,
                     "EXAMPLE_READY": "yes", "EXAMPLE_HOLD": str(self.directory / "hold"),
                 },
             )  # fmt: skip
         self.wait(lambda: self.ask("/readyz", private=release)[0] == 200, "ready")
 
-    def switch(self, release: str) -> None:
-        """As `release switch` does once the release is ready."""
-        link = self.directory / "current"
-        link.unlink(missing_ok=True)
-        link.symlink_to(f"releases/{release}")
-        self.wait((self.directory / release / "accepting").exists, "accepting")
+    def switch(self, instance: str) -> None:
+        """As `release flip` does once the instance is ready."""
+        (self.directory / CONSUMER).touch()
+        move(self.directory / "current", instance.removesuffix(NEXT))
+        if instance.endswith(NEXT):
+            (self.directory / USE_NEXT).touch()
+        else:
+            (self.directory / USE_NEXT).unlink(missing_ok=True)
+        mark = self.directory / f"web@{instance}" / ACCEPTING
+        self.wait(lambda: list(self.directory.glob(f"*/{ACCEPTING}")) == [mark], "the only one that accepts")
 
     def signal(self, release: str, number: int) -> None:
         self.instances[release].send_signal(number)
@@ -123,13 +129,19 @@ class Pool:
         return link
 
     def ask(
-        self, path: str, *, private: str = "", headers: dict[str, str] | None = None, seconds: float = SECONDS
+        self,
+        path: str,
+        *,
+        private: str = "",
+        headers: dict[str, str] | None = None,
+        seconds: float = SECONDS,
+        body: str | None = None,
     ) -> tuple[int, dict[str, str], str]:
         """Status, headers and body."""
         where = self.directory / (f"{private}.ready.sock" if private else "web.sock")
         connection = Connection(str(where), timeout=seconds)
         try:
-            connection.request("GET", path, headers=headers or {})
+            connection.request("GET" if body is None else "POST", path, body, headers or {})
             response = connection.getresponse()
             return response.status, dict(response.headers), response.read().decode()
         except (http.client.HTTPException, OSError) as error:

@@ -26,7 +26,8 @@ DIRECTORIES = ("/etc/{}", "/srv/{}", "/var/lib/{}", "/run/{}")
 USERS = ("{}", "{}-www", "{}-build")
 # In the order in which they stop.
 UNITS = (
-    *("bulkhead-catch-up-{}.service", "bulkhead-metrics-{}.service", "{}-*.timer", "{}-*"),
+    *("bulkhead-rollout-{}.timer", "bulkhead-rollout-{}.service", "bulkhead-catch-up-{}.service"),
+    *("bulkhead-metrics-{}.service", "{}-*.timer", "{}-*"),
     *("request-*-{}.service", "valkey-server@{}.service", "valkey-watch-{}.service"),
     "system-applications-{}.slice",
 )

@@ -25,7 +25,7 @@ from gunicorn.asgi.websocket import WebSocketDisconnected
 from gunicorn.workers.gasgi import ASGIWorker
 
 from bulkhead.node.application import error_log, task_signals
-from bulkhead.node.application.release_gate import Gate, divide, require_hooks, retire
+from bulkhead.node.application.release_gate import POLL_SECONDS, Gate, divide, require_hooks, retire
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -48,7 +48,6 @@ SPREAD_SECONDS = 5.0  # so that websocket clients do not all reconnect at once
 PAUSE_SECONDS = 0.01
 CANCEL_SECONDS = 5.0  # for the application's cleanup
 LIFESPAN_SECONDS = 3.0  # of the drain deadline, for the application's shutdown
-POLL_SECONDS = 0.1
 
 require_hooks(ASGIWorker, "notify", "_shutdown")
 require_hooks(ASGIProtocol, "connection_lost")
@@ -199,6 +198,7 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         for listener in self.shared:
             listener.setblocking(False)
         self.gate = Gate(self.log)
+        self.next_poll: asyncio.TimerHandle | None = None
         self.accepting = False
         self.connections: set[Connection] = set()
         self.requests: set[Connection] = set()  # new connections, and requests from the queue
@@ -212,8 +212,15 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
     def notify(self) -> None:
         """Called once a second, also while the worker is draining."""
         super().notify()
-        self.follow_gate()
+        self.poll_gate()
         self.end_hung_requests()
+
+    def poll_gate(self) -> None:
+        self.follow_gate()
+        if self.next_poll:
+            self.next_poll.cancel()
+        if self.gate.is_switching:
+            self.next_poll = self.loop.call_later(POLL_SECONDS, self.poll_gate)
 
     def follow_gate(self) -> None:
         if self.alive:

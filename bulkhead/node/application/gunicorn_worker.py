@@ -16,14 +16,13 @@ from typing import Any
 from gunicorn.workers.gthread import ThreadWorker
 
 from bulkhead.node.application import error_log, task_signals
-from bulkhead.node.application.release_gate import Gate, divide, require_hooks, retire
+from bulkhead.node.application.release_gate import POLL_SECONDS, Gate, divide, require_hooks, retire
 
 CONNECTION_HEADER = "X-BULKHEAD-CONNECTION"
 PROBE_VARIABLE = "HTTP_X_BULKHEAD_PROBE"  # from a deploy (probes/pinned.py)
 
-require_hooks(
-    ThreadWorker, "set_accept_enabled", "accept", "notify", "handle", "handle_request", "_cap_keepalive"
-)
+require_hooks(ThreadWorker, "set_accept_enabled", "wait_for_and_dispatch_events", "accept", "notify")
+require_hooks(ThreadWorker, "handle", "handle_request", "_cap_keepalive")
 
 
 def given_up(conn: Any) -> bool:
@@ -93,6 +92,9 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
             self.set_accept_enabled(False)
             self.sockets = sockets
             self.set_accept_enabled(was_accepting)
+
+    def wait_for_and_dispatch_events(self, timeout: float) -> None:
+        super().wait_for_and_dispatch_events(POLL_SECONDS if self.gate.is_switching else timeout)
 
     def accept(self, listener: Any) -> None:
         self.follow_gate()  # it may have closed while this process waited

@@ -41,7 +41,9 @@ class Watch:
     def __init__(self, queue: str) -> None:
         self.queue = queue
         self.consumer: Any = None
+        self.is_open = False  # the gate, as the consumer has last seen it
         self.status = ""
+        self.lock = threading.Lock()  # so that an older status cannot overwrite a newer one
 
     def start(self, sender: Any, **_: Any) -> None:
         """Celery has subscribed, unless the gate is closed. The declaration fails without the queue."""
@@ -57,18 +59,20 @@ class Watch:
         # Kombu has no public API for this mapping: {queue: consumer tag}.
         return sorted(consumer.task_consumer._active_tags.values()) if consumer.task_consumer else []
 
-    def report(self) -> None:
+    def describe(self) -> str:
         connection = self.consumer.connection
         is_connected = connection is not None and connection.connected
         if is_connected and self.tags(self.consumer):
-            status = f"{CONSUMES} {self.queue} from {connection.hostname}"
-        elif is_connected and not is_gate_open():
-            status = f"standby: another release consumes {self.queue}"
-        else:
-            status = f"no broker: does not consume {self.queue}"
-        if status != self.status:
-            self.status = status
-            notify(STATUS=status)
+            return f"{CONSUMES} {self.queue} from {connection.hostname}"
+        if is_connected and not self.is_open:
+            return f"standby: another release consumes {self.queue}"
+        return f"no broker: does not consume {self.queue}"
+
+    def report(self) -> None:
+        with self.lock:
+            if (status := self.describe()) != self.status:
+                self.status = status
+                notify(STATUS=status)
 
     def run(self) -> None:
         pause = threading.Event()
@@ -82,11 +86,12 @@ def follow_gate(app: Any, watch: Watch) -> None:
 
     class FollowGate(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is installed only in releases
         requires = ("celery.worker.consumer.tasks:Tasks",)
-        is_open = False
 
         def start(self, worker: Any) -> None:
-            self.is_open, subscribe = is_gate_open(), worker.task_consumer.consume
-            worker.task_consumer.consume = lambda: self.is_open and subscribe()
+            # Without Celery's event loop, as under gevent, nothing could open the gate later.
+            watch.is_open = is_gate_open() or not worker.hub
+            subscribe = worker.task_consumer.consume
+            worker.task_consumer.consume = lambda: watch.is_open and subscribe()
 
         def register_with_event_loop(self, worker: Any, hub: Any) -> None:
             hub.call_repeatedly(GATE_SECONDS, self.follow, worker, worker.task_consumer)
@@ -94,9 +99,9 @@ def follow_gate(app: Any, watch: Watch) -> None:
         def follow(self, worker: Any, tasks: Any) -> None:
             # Timers can outlive their connection, and also run while the worker shuts down.
             is_running = tasks is worker.task_consumer and worker.blueprint.state == bootsteps.RUN
-            if is_running and self.is_open != is_gate_open():
-                self.is_open = not self.is_open
-                (tasks.consume if self.is_open else tasks.cancel)()
+            if is_running and watch.is_open != is_gate_open():
+                watch.is_open = not watch.is_open
+                (tasks.consume if watch.is_open else tasks.cancel)()
                 watch.report()
 
     app.steps["consumer"].add(FollowGate)

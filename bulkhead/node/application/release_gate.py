@@ -15,10 +15,11 @@ from typing import Any
 
 from gunicorn import __version__
 
-from bulkhead.node.application.gates import ACCEPTING, NEXT, USE_NEXT
+from bulkhead.node.application.gates import ACCEPTING, CONSUMER, NEXT, USE_NEXT
 
 FIRST_VERSION = 27
 PRIVATE_SOCKET = ".ready.sock"
+POLL_SECONDS = 0.05  # during a switch. Otherwise once a second, and before each connection
 RUNTIME = Path(os.environ["RUNTIME_DIRECTORY"])
 
 # Older workers have most of the hooks, but a stop takes them up to the drain deadline, and they can lose a
@@ -55,6 +56,11 @@ class Gate:
     def __init__(self, log: Any) -> None:
         self.is_open = False
         self._log = log
+
+    @property
+    def is_switching(self) -> bool:
+        """Whether to poll fast. A process that opens late would leave its share of the requests waiting."""
+        return not self.is_open or (RUNTIME.parent / CONSUMER).exists()
 
     def update(self) -> bool:
         serving, mark = _serving(), RUNTIME / ACCEPTING

@@ -130,6 +130,8 @@ def check_at_start(node: ApplicationHost, group: PeerGroup) -> None:
         accept(node, group.host, mark)
         if marks.load(node, PENDING):
             marks.leave_service(node)  # in case of a crash during a catch-up
+            if is_booting:
+                settle(node)  # the catch-up need not wait for the lease
 
 
 def main(_arguments: list[str]) -> NoReturn:

@@ -19,6 +19,7 @@ that runs. Background work can be drained: then no boot, converge or deploy star
     release finish ID --keep N                                stop it, make the switch final, and prune
     release revert [ID] [--only pools]                        or return to the release before
     release lease renew|end                                   without renewals, a switch is undone
+    release settle [--if-expired]                             undo it now, or complete one that cannot be
     release mark < MARK                                       record the hosts that have missed a deploy
     release settings                                          write each release's environment files
     release ensure                                            run the current release, now and at boot
@@ -137,7 +138,9 @@ def _add_steps(actions: Any) -> None:
     steps["start"].add_argument("--fallback", type=release_id, help="the release to return to")
     _add_pruning(steps["finish"])
     actions.add_parser("lease").add_argument("change", choices=("renew", "end"))
-    actions.add_parser("expire")
+    actions.add_parser("settle").add_argument(
+        "--if-expired", action="store_true", help="for the lease's timer"
+    )
 
 
 def _add_pruning(action: argparse.ArgumentParser) -> None:
@@ -224,9 +227,12 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
                 print(f"could not remove old releases: {error}")
         case "revert":
             switch.revert(node, args.id, args.only)
-        case "expire":
-            switch.settle(node)
-            rollout.end_lease()
+        case "settle":
+            # The timer's service retries while the lock is held, and another switch may start meanwhile.
+            if not args.if_expired or rollout.has_expired():
+                switch.settle(node)
+            if not rollout.load(node):
+                rollout.end_lease()
         case "ensure":
             from bulkhead.node.release.catch_up import after_converge  # loads TLS
 

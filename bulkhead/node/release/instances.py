@@ -24,11 +24,10 @@ def start(node: ApplicationHost, wanted: Sequence[Service], instance: str, *, wa
         wait_ready(node, wanted, instance)
 
 
-def restart(node: ApplicationHost, wanted: Sequence[Service], instance: str) -> None:
-    """Each finishes its work first, without delaying the others."""
+def restart(wanted: Sequence[Service], instance: str) -> None:
+    """Each finishes its work first, without delaying the others. They may not be ready yet afterwards."""
     if wanted:
         systemd.systemctl("restart", *(service.unit(instance) for service in wanted), check=False)
-        wait_ready(node, wanted, instance)
 
 
 def wait_ready(node: ApplicationHost, wanted: Sequence[Service], instance: str) -> None:
@@ -57,9 +56,10 @@ def _others(
     ]
 
 
-def invocations(node: ApplicationHost, release: str) -> dict[str, str]:
+def invocations(node: ApplicationHost, kinds: Collection[Service], release: str) -> dict[str, str]:
     """The ID of each running unit, which changes when it starts again."""
-    units = [service.unit(other) for service, other in host.running(node) if other == release]
+    running = host.running(node)
+    units = [service.unit(release) for service in kinds if (service, release) in running]
     shown = systemd.shown(units, "InvocationID") if units else {}
     return {unit: properties["InvocationID"] for unit, properties in shown.items()}
 
@@ -98,6 +98,11 @@ def consume(node: ApplicationHost, release: str | None) -> None:
     _write_gate(node, CONSUMER, release)
 
 
+def reset_gates(node: ApplicationHost) -> None:
+    for name in (CONSUMER, USE_NEXT):
+        _write_gate(node, name, None)
+
+
 def _write_gate(node: ApplicationHost, name: str, text: str | None) -> None:
     if text is None:
         (node.runtime / name).unlink(missing_ok=True)
@@ -113,8 +118,6 @@ def hand_over(node: ApplicationHost, wanted: Sequence[Service], instance: str) -
     others = _others(node, wanted, instance, stopping=False)
     deadline = time.monotonic() + CLOSE_SECONDS
     still_open = [(service, other) for service, other in others if service.has_gate]
-    for service, other in still_open:
-        service.wake(other)
     while True:
         still_open = [(service, other) for service, other in still_open if service.is_accepting(other)]
         if not still_open or time.monotonic() > deadline:
@@ -134,6 +137,14 @@ def move(link: Path, release: str) -> None:
     temporary.unlink(missing_ok=True)
     temporary.symlink_to(f"releases/{release}")
     os.replace(temporary, link)
+
+
+def link_next(node: ApplicationHost, release: str) -> str:
+    """Returns the name of the release's second instance, whose units find their files under that name."""
+    link = node.releases / f"{release}{NEXT}"
+    if not link.is_symlink():
+        link.symlink_to(release)
+    return link.name
 
 
 def _missing_at_boot(node: ApplicationHost, release: str) -> list[str]:

@@ -6,7 +6,7 @@ import time
 from collections.abc import Collection, Iterable
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release import host, services, systemd
+from bulkhead.node.release import host, rollout, services, systemd
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import Pool
 
@@ -25,6 +25,7 @@ def reload(node: ApplicationHost, kinds: Collection[str]) -> None:
         return
     systemd.refresh(selected)
     still_stopping = stopping(selected)
+    rollout.note_invocations(node, dict.fromkeys(selected, ""))  # a pool keeps its ID, but not its settings
     for unit, (service, release) in sorted(selected.items()):
         outcome = "not reloaded, it stops:" if unit in still_stopping else service.reload(release)
         print(f"{outcome} {unit}", flush=True)

@@ -6,17 +6,13 @@ import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace, sync_directory
 from bulkhead.node.instance import SUFFIX
-from bulkhead.node.processes import capture
 from bulkhead.node.release import systemd
 from bulkhead.node.release.host import ApplicationHost
 
-LEASE_SECONDS = 120
-RETRY_SECONDS = 10  # while another command holds the lock
-_UNIT = f"bulkhead-rollout{SUFFIX}"
-_EXPIRE = (f"/usr/local/lib/bulkhead/release{SUFFIX}", "expire")
+LEASE_SECONDS = 120  # as in roles/release/templates/bulkhead-rollout.timer.j2
+TIMER = f"bulkhead-rollout{SUFFIX}.timer"
 
 
 @dataclass(frozen=True)
@@ -44,21 +40,32 @@ def save(node: ApplicationHost, rollout: Rollout) -> None:
     sync_directory(node.directory)
 
 
+def note_invocations(node: ApplicationHost, invocations: dict[str, str]) -> None:
+    if (rollout := load(node)) and rollout.changes_settings:
+        save(node, Rollout(**asdict(rollout) | {"invocations": rollout.invocations | invocations}))
+
+
 def start_lease() -> None:
-    end_lease()
-    timer = [f"--on-active={LEASE_SECONDS}", f"--on-unit-inactive={RETRY_SECONDS}"]
-    options = ["--quiet", "--collect", f"--unit={_UNIT}", "--timer-property=AccuracySec=1", *timer]
-    result = capture(["systemd-run", *options, *_EXPIRE])
-    if result.returncode:
-        raise Refusal(f"cannot start {_UNIT}.timer: {result.stderr.strip()}")
+    """A boot starts it again. A host that still needs a converge has no timer, but must allow a rollback."""
+    unit, link = systemd.BOOT_LINKS.with_name(TIMER), systemd.BOOT_LINKS / TIMER
+    if unit.exists():
+        systemd.systemctl("restart", TIMER)
+        if not link.is_symlink():
+            link.symlink_to(unit)
+            sync_directory(systemd.BOOT_LINKS)
 
 
 def renew_lease() -> None:
-    systemd.systemctl("try-restart", f"{_UNIT}.timer", check=False)
+    systemd.systemctl("try-restart", TIMER, check=False)
 
 
 def end_lease() -> None:
-    systemd.systemctl("stop", f"{_UNIT}.timer", check=False)
+    systemd.not_at_boot([TIMER])
+    systemd.systemctl("stop", TIMER, check=False)
+
+
+def has_expired() -> bool:
+    return systemd.shown([TIMER], "SubState")[TIMER]["SubState"] in ("running", "elapsed")
 
 
 def close(node: ApplicationHost) -> None:

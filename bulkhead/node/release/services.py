@@ -6,7 +6,6 @@ import contextlib
 import os
 import pathlib
 import signal
-import socket
 import time
 from collections.abc import Iterable
 from typing import Any
@@ -57,9 +56,6 @@ class Service:
     def is_accepting(self, _release: str) -> bool:
         return True
 
-    def wake(self, release: str) -> None:
-        """Lets the instance notice now that its gate has opened or closed."""
-
     def reload(self, release: str) -> str:
         """Services read their environment when they start. Other hosts take the work meanwhile."""
         unit = self.unit(release)
@@ -85,11 +81,6 @@ class Pool(Service):
 
     def is_accepting(self, release: str) -> bool:
         return pathlib.Path(f"{self.runtime}@{release}/{ACCEPTING}").exists()
-
-    def wake(self, release: str) -> None:
-        with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
-            connection.setblocking(False)
-            connection.connect(f"{self.runtime}@{release}.ready.sock")
 
     def reload(self, release: str) -> str:
         return reload_workers(self, self.unit(release))
@@ -163,6 +154,7 @@ KINDS = tuple(type_.kind for type_ in TYPES)
 def wait_ready(services: Iterable[Service], release: str) -> None:
     started = time.monotonic()
     waiting = list(services)
+    earlier_restarts: dict[str, int] = {}  # they may have had another cause, such as the old settings
     exceptions = {
         service: journal.RepeatedException(service.unit(release))
         for service in waiting
@@ -182,6 +174,7 @@ def wait_ready(services: Iterable[Service], release: str) -> None:
             elapsed = time.monotonic() - started
             deadline = service.start_deadline_seconds
             restarts = int(properties[unit]["NRestarts"])
+            restarts -= earlier_restarts.setdefault(unit, restarts)
             if restarts >= 2:
                 reason = f"it exited {restarts} times"
             elif elapsed > deadline:
@@ -201,7 +194,6 @@ def wait_accepting(services: Iterable[Service], release: str) -> None:
     """Waits until each pool accepts on its shared socket, and each queue's worker consumes."""
     deadline = time.monotonic() + ACCEPT_SECONDS
     for service in services:
-        service.wake(release)
         while not service.is_accepting(release):
             if time.monotonic() > deadline:
                 raise Refusal(

@@ -186,8 +186,9 @@ def discard_staged(node: ApplicationHost) -> None:
 
 def listing(node: ApplicationHost) -> dict[str, dict[str, str]]:
     """Digests of the settings that were last deployed or converged, and of those that run now."""
-    current = node.current
+    current, switch = node.current, rollout.load(node)
+    is_mixed = switch and switch.changes_settings
     return {
         "applied": digests(last_applied(node)),
-        "running": digests(of_release(node, current)) if current else {},
+        "running": digests(of_release(node, current)) if current and not is_mixed else {},
     }

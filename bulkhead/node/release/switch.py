@@ -24,12 +24,13 @@ from bulkhead.node.release.services import PARTS, POOLS, WORKERS, Pool, Service,
 def switch(node: ApplicationHost, release: str, sha256: str | None = None) -> None:
     """Takes all steps. If the release does not become ready, the host keeps what it has."""
     _open(node, release, sha256, None)
+    before = node.current
     try:
         start(node, release, sha256)
         flip(node, release)
         stop_old(node, release)
     except (Refusal, KeyboardInterrupt):
-        _revert_quietly(node)
+        _revert_quietly(node, before)
         raise
     finish(node, release)
 
@@ -45,38 +46,38 @@ def start(
     record = _open(node, release, sha256, fallback)
     if node.drained:
         print("drained: background work stays stopped until `release undrain`", flush=True)
-    wanted = _services(node, parts)
-    second = _pools(wanted) if _instance(node, record) != release else []
-    if second and not (link := node.releases / f"{release}{NEXT}").is_symlink():
-        link.symlink_to(release)
-    instances.start(node, second, f"{release}{NEXT}", wait=False)
-    instances.start(node, [service for service in wanted if service not in second], release)
-    instances.wait_ready(node, second, f"{release}{NEXT}")
+    outdated = _outdated(node, record, parts)  # not waited for: the old settings may be broken
+    others = [service for service in _services(node, parts) if service not in outdated]
+    instances.start(node, others, release, wait=False)
+    if _pools(outdated):
+        instances.start(node, node.pools, instances.link_next(node, release))
+    instances.wait_ready(node, others, release)
 
 
 def flip(node: ApplicationHost, release: str, parts: Collection[str] = PARTS) -> None:
     """Gives the release the tasks, or the requests. The old one keeps running, behind its closed gates."""
     record = _require(node, release)
     if WORKERS in parts:
-        instances.restart(node, _outdated(node, record, [WORKERS]), release)
+        instances.restart(_outdated(node, record, [WORKERS]), release)
         _flip_workers(node, release)
     if POOLS in parts or not node.pools:
-        _flip_pools(node, _instance(node, record))
+        is_outdated = _pools(_outdated(node, record, [POOLS]))
+        _flip_pools(node, instances.link_next(node, release) if is_outdated else release)
 
 
 def stop_old(node: ApplicationHost, release: str, parts: Collection[str] = PARTS) -> None:
     """Stops the old release, once it has finished its work."""
-    instances.restart(node, _outdated(node, _require(node, release), parts), release)
+    _renew(node, _outdated(node, _require(node, release), parts), release)
     if POOLS in parts:
-        _flip_pools(node, release)
+        _ensure_serving(node, release)
     _stop_others(node, release, parts)
 
 
 def finish(node: ApplicationHost, release: str) -> None:
     """Makes the switch final, even if the caller is gone."""
     rollout.save(node, replace(_require(node, release), fallback=None))
-    stop_old(node, release)
     marks.complete(node)
+    stop_old(node, release)
     _close(node)
     print(f"serving {release}", flush=True)
 
@@ -88,17 +89,18 @@ def revert(node: ApplicationHost, release: str | None = None, parts: Collection[
     """
     record = rollout.load(node)
     release = release or (record and record.before) or node.current
-    if release is None or marks.load(node, marks.PENDING):  # it has nothing that it may serve
-        marks.leave_service(node)
-        instances.stop_others(node, node.services, None)
-        _close(node)
+    if release is None or marks.load(node, marks.PENDING):
+        _leave(node)
         return
-    restarted = []
-    if record and record.release == record.before:
-        restarted = _restarted(node, record)
+    # From here on, an expired lease continues the revert.
+    if not record or record.fallback != release:
+        record = replace(record or Rollout(release, node.current, None), fallback=release)
+        rollout.save(node, record)
+    rollout.start_lease()
+    if record.release == record.before:
         settings.discard(node, record.release)
     try:
-        _return_to(node, release, parts, restarted)
+        _return_to(node, record, release, parts)
     except Refusal:
         _keep_current(node)
         raise
@@ -114,7 +116,7 @@ def settle(node: ApplicationHost) -> None:
     if not (record := rollout.load(node)):
         return
     print(f"the switch to {record.release} was not finished", flush=True)
-    if record.fallback:
+    if record.fallback or marks.load(node, marks.PENDING):
         _revert_quietly(node, record.fallback)
         return
     try:
@@ -131,18 +133,19 @@ def _open(node: ApplicationHost, release: str, sha256: str | None, fallback: str
             f"expected {sha256}; run: {command_line('deploy')}"
         )
     record = rollout.load(node)
-    if record and record.release == release:
-        return record
-    settle(node)
-    record = Rollout(release, node.current, fallback)
-    if node.current == release and settings.would_change(node, release):
-        record = replace(record, changes_settings=True, invocations=instances.invocations(node, release))
-    rollout.start_lease()
-    rollout.save(node, record)
+    if not record or record.release != release:
+        settle(node)
+        record = Rollout(release, node.current, fallback)
+        if node.current == release and settings.would_change(node, release):
+            invocations = instances.invocations(node, node.services, release)
+            record = replace(record, changes_settings=True, invocations=invocations)
+        rollout.start_lease()
+        rollout.save(node, record)
     settings.install(node)
     (node.releases / release / marks.STALE).unlink(missing_ok=True)
     systemd.refresh(node.units(release))
-    instances.consume(node, node.current)
+    if not instances.consumer(node):
+        instances.consume(node, node.current)
     return record
 
 
@@ -163,7 +166,7 @@ def _close(node: ApplicationHost) -> None:
         settings.discard(node, record.release)
         if record.before and record.before != node.current:
             instances.move(node.previous_link, record.before)
-    instances.consume(node, None)
+    instances.reset_gates(node)
     for link in node.releases.glob(f"*{NEXT}"):
         link.unlink()
     rollout.close(node)
@@ -182,38 +185,54 @@ def _pools(services: Sequence[Service]) -> list[Service]:
 
 def _outdated(node: ApplicationHost, record: Rollout, parts: Collection[str]) -> list[Service]:
     """The services that still run with the old settings."""
-    now = instances.invocations(node, record.release) if record.invocations else {}
-    units = {unit for unit, _ in now.items() & record.invocations.items()}
-    return [service for service in _services(node, parts) if service.unit(record.release) in units]
+    return [service for service, is_old in _generations(node, record, parts).items() if is_old]
 
 
-def _restarted(node: ApplicationHost, record: Rollout) -> list[Service]:
+def _restarted(node: ApplicationHost, record: Rollout, parts: Collection[str]) -> list[Service]:
     """The services that already run with the new settings."""
-    now = instances.invocations(node, record.release) if record.changes_settings else {}
-    units = {unit for unit, _ in now.items() - record.invocations.items()}
-    return [service for service in node.wanted if service.unit(record.release) in units]
+    return [service for service, is_old in _generations(node, record, parts).items() if not is_old]
 
 
-def _instance(node: ApplicationHost, record: Rollout) -> str:
-    """The one whose pools have the new release and settings."""
-    return f"{record.release}{NEXT}" if _pools(_outdated(node, record, [POOLS])) else record.release
+def _generations(node: ApplicationHost, record: Rollout, parts: Collection[str]) -> dict[Service, bool]:
+    """During a change of settings: whether each running service has the old ones."""
+    if not record.changes_settings:
+        return {}
+    services = {service.unit(record.release): service for service in _services(node, parts)}
+    now = instances.invocations(node, services.values(), record.release)
+    return {services[unit]: invocation == record.invocations.get(unit) for unit, invocation in now.items()}
+
+
+def _renew(node: ApplicationHost, services: Sequence[Service], release: str) -> None:
+    """Restarts them with the release's settings of now. The second instance takes the requests meanwhile."""
+    if _pools(services) and instances.serving(node) == release:
+        second = instances.link_next(node, release)
+        instances.restart(node.pools, second)
+        _flip_pools(node, second)
+    instances.restart(services, release)
+    instances.wait_ready(node, services, release)
 
 
 def _flip_workers(node: ApplicationHost, release: str) -> None:
-    if instances.consumer(node) != release:
-        workers = _services(node, [WORKERS])
-        instances.consume(node, release)
-        instances.start(node, workers, release)
-        instances.hand_over(node, workers, release)
+    workers = _services(node, [WORKERS])
+    instances.consume(node, release)
+    instances.start(node, workers, release)
+    instances.hand_over(node, workers, release)
 
 
 def _flip_pools(node: ApplicationHost, instance: str) -> None:
-    if instances.serving(node) == instance:
-        instances.enable_only(node, instance.removesuffix(NEXT))
-        return
-    instances.start(node, node.pools, instance)
+    wanted = node.pools if instance.endswith(NEXT) else _services(node, [POOLS])
+    instances.start(node, wanted, instance)
     instances.serve(node, instance)
     instances.hand_over(node, node.pools, instance)
+
+
+def _ensure_serving(node: ApplicationHost, release: str) -> None:
+    """If it serves already, it need not be ready: the host has nothing better."""
+    if instances.serving(node) == release:
+        instances.start(node, _services(node, [POOLS]), release, wait=False)
+        instances.enable_only(node, release)
+    else:
+        _flip_pools(node, release)
 
 
 def _stop_others(node: ApplicationHost, release: str, parts: Collection[str]) -> None:
@@ -223,33 +242,47 @@ def _stop_others(node: ApplicationHost, release: str, parts: Collection[str]) ->
         instances.wait_ready(node, singles, release)
 
 
-def _return_to(
-    node: ApplicationHost, release: str, parts: Collection[str], restarted: Sequence[Service]
-) -> None:
+def _return_to(node: ApplicationHost, record: Rollout, release: str, parts: Collection[str]) -> None:
     node.require(release)
     (node.releases / release / marks.STALE).unlink(missing_ok=True)
-    instances.start(node, _services(node, [POOLS]), release, wait=False)
-    for pool in _pools(restarted):
-        pool.reload(release)  # gracefully, because it may be serving
+    _restore_settings(node, record, POOLS)
     if node.pools or WORKERS in parts:
-        _flip_pools(node, release)
+        _ensure_serving(node, release)
     if WORKERS in parts:
-        others = [service for service in restarted if not isinstance(service, Pool)]
-        instances.restart(node, others, release)
-        _flip_workers(node, release)
+        _restore_settings(node, record, WORKERS)
+        if instances.consumer(node) == release:
+            instances.start(node, _services(node, [WORKERS]), release, wait=False)
+        else:
+            _flip_workers(node, release)
+
+
+def _restore_settings(node: ApplicationHost, record: Rollout, part: str) -> None:
+    if restarted := _restarted(node, record, [part]):
+        _renew(node, restarted, record.release)
+        rollout.note_invocations(node, instances.invocations(node, restarted, record.release))
 
 
 def _keep_current(node: ApplicationHost) -> None:
-    """Leaves one release, whether it is ready or not."""
-    if current := node.current:
+    """Leaves one release with one set of settings, whether it is ready or not."""
+    if (current := node.current) and (record := rollout.load(node)):
         instances.consume(node, current)
+        instances.restart(_restarted(node, record, PARTS), current)
         instances.start(node, node.wanted, current, wait=False)
         instances.serve(node, current)
     instances.stop_others(node, node.services, current)
     _close(node)
 
 
-def _revert_quietly(node: ApplicationHost, release: str | None = None) -> None:
+def _leave(node: ApplicationHost) -> None:
+    """For a host that has no release, or must catch up first."""
+    marks.leave_service(node)
+    instances.stop_others(node, node.services, None)
+    if record := rollout.load(node):
+        settings.discard(node, record.release)
+    _close(node)
+
+
+def _revert_quietly(node: ApplicationHost, release: str | None) -> None:
     try:
         revert(node, release)
     except Refusal as refusal:

@@ -1,4 +1,11 @@
 ---
+# First, so that this converge's settings apply to the release that stays.
+- name: End an unfinished switch
+  ansible.builtin.command:
+    cmd: /usr/local/lib/bulkhead/release{{ release_suffix }} settle
+    removes: "{{ release_directory }}/rollout.json"
+  tags: covered
+
 - name: Write programs, settings, the environment and the sandbox
   bulkhead_files:
     files:
@@ -22,6 +29,15 @@
         template: bulkhead-catch-up.service.j2
         mode: "0644"
         notify: Restart bulkhead-catch-up
+      # `release` starts the timer, and enables it while a switch is unfinished.
+      - path: /etc/systemd/system/bulkhead-rollout{{ release_suffix }}.timer
+        template: bulkhead-rollout.timer.j2
+        mode: "0644"
+        notify: Reload systemd
+      - path: /etc/systemd/system/bulkhead-rollout{{ release_suffix }}.service
+        template: bulkhead-rollout.service.j2
+        mode: "0644"
+        notify: Reload systemd
       # One for all applications.
       - "{{ {'memory-use': 'Restart bulkhead-memory'} | node_programs }}"
       - path: /etc/systemd/system/bulkhead-memory.service

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
 import signal
+import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from bulkhead.node.release.instances import move
 from tests.gunicorn_service import Pool, installed
 from tests.websocket import WebSocket
 
@@ -24,11 +27,16 @@ def gunicorn(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def asgi(gunicorn: Path, tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Pool]:
-    """One process with two request slots. Its parameter is the drain deadline."""
+def processes() -> int:
+    return 1
+
+
+@pytest.fixture
+def asgi(gunicorn: Path, tmp_path: Path, processes: int, request: pytest.FixtureRequest) -> Iterator[Pool]:
+    """Two request slots in each process. Its parameter is the drain deadline."""
     pool = Pool(
         gunicorn, tmp_path, "asgi_worker", "live:application",
-        workers=1, worker_connections=2, timeout=3, asgi_disconnect_grace_period=3,
+        workers=processes, worker_connections=2, timeout=3, asgi_disconnect_grace_period=3,
         graceful_timeout=getattr(request, "param", 20),
     )  # fmt: skip
     yield pool
@@ -36,17 +44,17 @@ def asgi(gunicorn: Path, tmp_path: Path, request: pytest.FixtureRequest) -> Iter
 
 
 @pytest.fixture
-def wsgi(gunicorn: Path, tmp_path: Path) -> Iterator[Pool]:
+def wsgi(gunicorn: Path, tmp_path: Path, processes: int) -> Iterator[Pool]:
     pool = Pool(
         gunicorn, tmp_path, "gunicorn_worker", "example:application",
-        workers=1, threads=2, worker_connections=2, timeout=3, graceful_timeout=20,
+        workers=processes, threads=2, worker_connections=2, timeout=3, graceful_timeout=20,
     )  # fmt: skip
     yield pool
     pool.close()
 
 
 @pytest.fixture(params=["asgi", "wsgi"])
-def pool(request: pytest.FixtureRequest) -> Any:
+def pool(request: pytest.FixtureRequest, processes: int) -> Any:
     return request.getfixturevalue(request.param)
 
 
@@ -58,11 +66,48 @@ def test_a_release_gets_requests_when_it_is_current(pool: Pool) -> None:
     pool.start("old")
     with ThreadPoolExecutor() as clients:
         early = clients.submit(pool.ask, "/")
-        time.sleep(1.5)  # a worker checks the link once a second
+        time.sleep(1.5)  # long enough for a response
         assert not early.done()
         pool.switch("old")
         assert early.result()[0] == 200
     pool.start("new")
+    assert {lower(pool.ask("/")[1])["x-release"] for _ in range(20)} == {"old"}
+
+
+@pytest.mark.parametrize("processes", [2])
+def test_flips_back_and_forth_lose_no_request(pool: Pool) -> None:
+    """Each POST has a length of its own, which the application returns."""
+    numbers, done, served = itertools.count(1), threading.Event(), []
+
+    def post() -> str:
+        number = next(numbers)
+        status, headers, body = pool.ask("/upload", body="x" * number)
+        assert (status, body) == (200, str(number))
+        return lower(headers)["x-served-by"]
+
+    def client() -> None:
+        while not done.wait(0.01):
+            served.append(post())
+
+    for instance in ("old", "new", "new-next"):
+        pool.start(instance)
+    pool.switch("old")
+    with ThreadPoolExecutor() as threads:
+        clients = [threads.submit(client) for _ in range(3)]
+        try:
+            for instance in ("new", "old", "new", "new-next", "new", "old"):
+                pool.switch(instance)
+                assert {post() for _ in range(20)} == {instance}
+        finally:
+            done.set()
+    assert [client.exception() for client in clients] == [None] * 3
+    assert {"old", "new"} <= set(served)
+
+
+def test_the_old_release_serves_until_its_successor_accepts(pool: Pool) -> None:
+    pool.start("old")
+    pool.switch("old")
+    move(pool.directory / "current", "new")
     assert {lower(pool.ask("/")[1])["x-release"] for _ in range(20)} == {"old"}
 
 
@@ -112,6 +157,7 @@ def test_websockets_move_to_the_next_release(asgi: Pool) -> None:
     assert {client.ask("hello") for client in clients} == {"old hello"}
     asgi.start("new")
     asgi.switch("new")
+    assert {client.ask("hello") for client in clients} == {"old hello"}  # so a revert closes none
     asgi.signal("old", signal.SIGTERM)
     assert {client.closed() for client in clients} == {1012}
     asgi.ended("old")
@@ -132,15 +178,6 @@ def test_a_stream_ends_at_the_drain_deadline(asgi: Pool) -> None:
         assert "whole" not in stream.result()[2]
     # Gunicorn kills a process that is still there at the deadline.
     assert "the application has shut down" in asgi.log("old")
-
-
-def test_drained_server_closes_websockets_and_keeps_running(asgi: Pool) -> None:
-    asgi.start("old")
-    asgi.switch("old")
-    client = WebSocket(asgi.connect(), "/live/chat")
-    asgi.signal("old", signal.SIGUSR1)
-    assert client.closed() == 1012
-    assert WebSocket(asgi.connect(), "/live/chat").ask("hello") == "old hello"
 
 
 def test_websockets_and_streams_use_no_request_slot(asgi: Pool) -> None:

@@ -9,7 +9,8 @@ import pytest
 ROOT = Path(__file__).resolve().parents[3]
 WORKER = """
 class ThreadWorker:
-    set_accept_enabled = accept = notify = handle = handle_request = _cap_keepalive = None
+    set_accept_enabled = wait_for_and_dispatch_events = accept = notify = None
+    handle = handle_request = _cap_keepalive = None
 """
 
 

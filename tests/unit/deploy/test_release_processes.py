@@ -11,7 +11,7 @@ import pytest
 
 from bulkhead.node.application import process
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release import application, drain, host, listing, services, switch, timers
+from bulkhead.node.release import application, drain, ensure, host, listing, services, timers
 from bulkhead.node.release import systemd as manager
 from bulkhead.node.release.timers import Timer
 from tests.unit.deploy.test_release_program import CURRENT, SERVICE, Systemd
@@ -104,35 +104,13 @@ def test_converge_removes_units_that_are_no_longer_described(
     for name, text in {**kept, **obsolete}.items():
         (units / name).write_text(text)
     manager.start_at_boot([f"forge-process-old.2@{CURRENT}.service"])
-    switch.ensure(node)
+    ensure.ensure(node)
     assert {file.name for file in units.iterdir() if file.is_file()} == set(kept)
     assert not (manager.BOOT_LINKS / f"forge-process-old.2@{CURRENT}.service").is_symlink()
     assert systemd.calls == [("stop", "forge-process-old.2@*.service", "forge-queue-old@*.service")]
     assert capsys.readouterr().out.splitlines()[-1] == "changed"
-    switch.ensure(node)
+    ensure.ensure(node)
     assert capsys.readouterr().out == "unchanged\n"
-
-
-@pytest.mark.parametrize(("release", "is_refused"), [(OTHER, True), (CURRENT, False)])
-def test_only_the_newest_release_needs_every_command(
-    release: str, is_refused: bool, node: Any, systemd: Systemd, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """A rollback may return to a release that predates the command."""
-    kept = node.releases / OTHER
-    kept.mkdir()
-    (kept / "received.json").write_text(json.dumps({"sha256": "2", "received": 1}))
-    (node.current_link).unlink()
-    (node.current_link).symlink_to(f"releases/{CURRENT if release == OTHER else OTHER}")
-    node.services = [services.Process("forge", "events", SERVICE, {})]
-    systemd.restarts = 2
-    monkeypatch.setattr(services.Process, "ask_ready", lambda *_: (False, "unknown command"))
-    monkeypatch.setattr(services.journal, "last_output", lambda _unit: "")
-    if is_refused:
-        with pytest.raises(Refusal, match="unknown command"):
-            switch.switch(node, release, None)
-    else:
-        switch.switch(node, release, None)
-    assert node.current == CURRENT
 
 
 def test_a_command_that_needs_the_next_release_does_not_stop_a_converge(
@@ -142,7 +120,7 @@ def test_a_command_that_needs_the_next_release_does_not_stop_a_converge(
     node.services = [events]
     options: list[str] = []
     monkeypatch.setattr(manager, "systemctl", lambda *arguments: options.extend(arguments) or "")
-    switch.ensure(node)
+    ensure.ensure(node)
     assert options[-3:] == ["start", "--no-block", events.unit(CURRENT)]
 
     def refuse(*_: Any) -> None:

@@ -21,12 +21,12 @@ from bulkhead.node.release import (
     application,
     commands,
     drain,
+    ensure,
     host,
     journal,
     reload,
     remove,
     services,
-    switch,
 )
 from bulkhead.node.release import (
     systemd as manager,
@@ -87,7 +87,7 @@ class Systemd:
         self.running = set(running)
         self.calls: list[tuple[str, ...]] = []
         self.result = "success"
-        self.restarts = 0
+        self.restarts = itertools.repeat(0)
         self.stopping: set[str] = set()
         self.polls = 0
         self.mark: Path | None = None
@@ -114,7 +114,7 @@ class Systemd:
             state, job = "deactivating", "\nJob=7"
         return (
             f"Id={unit}\nActiveState={state}\nSubState=running\nStatusText=a=b\nResult={self.result}\n"
-            f"NRestarts={self.restarts}{job}"
+            f"NRestarts={next(self.restarts)}{job}"
         )
 
     def states(self, node: Any) -> dict[tuple[Any, str], tuple[str, str]]:
@@ -192,21 +192,11 @@ def test_converge_of_a_drained_host_starts_only_its_pools(
     drain.drain(node, "ann@desk")
     systemd.running.clear()
     systemd.calls.clear()
-    switch.ensure(node)
+    ensure.ensure(node)
     assert systemd.calls == [("start", WEB)]
     capsys.readouterr()
-    switch.ensure(node)
+    ensure.ensure(node)
     assert capsys.readouterr().out == "unchanged\n"
-
-
-def test_deploy_to_a_drained_host_starts_only_its_pools(
-    node: Any, systemd: Systemd, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(services, "wait_ready", lambda _services, _release: None)
-    drain.drain(node, "ann@desk")
-    systemd.calls.clear()
-    switch.switch(node, CURRENT, None)
-    assert systemd.calls == [("start", WEB)]
 
 
 def test_undrain_starts_what_the_drain_stopped_and_waits(
@@ -262,51 +252,16 @@ def test_one_poll_covers_all_pending_units(
     assert ready == [f"queue-default@{CURRENT}", f"beat@{CURRENT}", f"web@{CURRENT}"]
 
 
-def test_unit_that_crashed_twice_fails_immediately(
+def test_unit_that_crashes_twice_more_fails_immediately(
     node: Any, systemd: Systemd, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     systemd.running.remove(QUEUE)
-    systemd.restarts = 2
+    systemd.restarts = itertools.count(7)
     monkeypatch.setattr(journal, "last_output", lambda unit: f"last words of {unit}")
-    monkeypatch.setattr(services.Pool, "ask_ready", lambda *_: (True, ""))
     with pytest.raises(
         Refusal, match=f"{QUEUE}: .* it exited 2 times; inactive/running: a=b\nlast words of {QUEUE}"
     ):
-        services.wait_ready(node.services, CURRENT)
-
-
-NEXT = "ba9876543210"
-
-
-def at_boot() -> set[str]:
-    return {link.name for link in manager.BOOT_LINKS.iterdir()}
-
-
-def test_a_kind_may_stay_on_its_release_until_the_next_switch(
-    node: Any, systemd: Systemd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    kept = tmp_path / "releases" / NEXT
-    kept.mkdir()
-    (kept / "received.json").write_text(json.dumps({"sha256": "2", "received": 1}))
-
-    def states(node: Any) -> dict[tuple[Any, str], tuple[str, str]]:
-        return {
-            (service, release_id): ("active", "running")
-            for service in node.services
-            for release_id in (CURRENT, NEXT)
-            if service.unit(release_id) in systemd.running
-        }
-
-    monkeypatch.setattr(host, "states", states)
-    monkeypatch.setattr(services.Pool, "ask_ready", lambda *_: (True, ""))
-    switch.switch(node, NEXT, "2", ["beat"])
-    units = {f"{name}@{NEXT}.service" for name in UNITS}
-    assert systemd.running == at_boot() == units - {f"forge-beat@{NEXT}.service"} | {BEAT}
-    assert node.current == NEXT
-    # The same once more, with nothing left for later.
-    switch.switch(node, NEXT, "2")
-    assert systemd.running == at_boot() == units
-    assert node.previous == CURRENT
+        services.wait_ready([service for service in node.services if service.kind == "queues"], CURRENT)
 
 
 def test_spared_releases_are_not_pruned(

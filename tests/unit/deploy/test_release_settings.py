@@ -10,7 +10,7 @@ from bulkhead.node.application.service_environment import read, text_of
 from bulkhead.node.release import settings
 from bulkhead.node.release.application import as_application
 from bulkhead.node.release.host import ApplicationHost
-from bulkhead.node.release.switch import move
+from bulkhead.node.release.instances import move
 
 OLD, NEW = "a" * 12, "b" * 12
 CONVERGED = {"values": {"COLOUR": "red"}, "secrets": {"KEY": "1"}, "aliases": {"DB_PORT": "DATABASE_PORT"}}
@@ -51,9 +51,9 @@ def converge(node, own, password):
 
 def switch(node, release, staged):
     settings.stage(node, release, staged)
-    settings.commit(node, release)
-    settings.finish(node, release)
+    settings.commit(node, release, leaving=node.current)
     move(node.current_link, release)
+    settings.discard(node, release)
 
 
 def environment(node, release, name="environment"):
@@ -99,21 +99,10 @@ def test_a_deploy_of_the_converged_settings_leaves_nothing_for_the_next_converge
     assert not (node.current_link / "settings.json").exists()
 
 
-def test_an_interrupted_change_is_applied_again_and_can_be_reverted(node):
-    before = environment(node, OLD)
-    settings.stage(node, OLD, DEPLOYED)
-    assert settings.commit(node, OLD)  # killed before the reload
-    assert settings.listing(node)["running"] == {}
-    settings.stage(node, OLD, DEPLOYED)
-    assert settings.commit(node, OLD)
-    assert settings.revert(node, OLD)
-    assert environment(node, OLD) == before
-
-
 def test_the_settings_of_a_refused_deploy_are_never_applied(node):
     settings.stage(node, OLD, DEPLOYED)
     settings.stage(node, NEW, CONVERGED)
-    assert not settings.commit(node, OLD)
+    assert not settings.would_change(node, OLD)
     assert "SIZE" not in environment(node, OLD)
 
 
