@@ -177,6 +177,36 @@ def test_release_switch_under_load_loses_no_task(
         assert cluster.jobs(prefix, f"words LIKE '%{release.id}'") > 0
 
 
+def test_only_the_worker_with_the_open_gate_takes_tasks(
+    cluster: Cluster, working: Release, second: Release, prefix: str
+) -> None:
+    def everywhere(words: str) -> None:
+        for host in cluster.workers:
+            cluster.program(host, "lease renew")
+            cluster.program(host, words)
+
+    def require_consumer(step: str, release: Release) -> None:
+        cluster.make_jobs(f"{prefix} {step}", "--number 8")
+        cluster.wait_done(f"{prefix} {step}", 8)
+        assert cluster.jobs(f"{prefix} {step}", f"words LIKE '%{release.id}'") == 8
+
+    pids = [cluster.main_pid(host, "queue-default", working) for host in cluster.workers]
+    everywhere(f"start {second.id} --fallback {working.id}")
+    try:
+        require_consumer("started", working)
+        cluster.make_jobs(f"{prefix} running", "--number 1 --seconds 10")
+        wait_until(lambda: cluster.jobs(f"{prefix} running", "deliveries = 1"), "the long job has started")
+        everywhere(f"flip {second.id} --only workers")
+        assert cluster.status_text(cluster.workers[0], "queue-default", working).startswith("standby")
+        require_consumer("flipped", second)
+        cluster.wait_done(f"{prefix} running", 1)
+    finally:
+        everywhere(f"revert {working.id}")
+    require_consumer("reverted", working)
+    assert cluster.told(prefix) == {"jobs": 25, "deliveries": 25, "done": 25}
+    assert [cluster.main_pid(host, "queue-default", working) for host in cluster.workers] == pids
+
+
 def listed(cluster: Cluster, host: Host) -> dict[str, Any]:
     """A host's listing without the free disk space, which changes by itself."""
     return {name: value for name, value in cluster.listing(host).items() if "free_bytes" not in name}

@@ -59,9 +59,9 @@ def test_websockets_move_to_the_next_release_and_event_streams_finish(
 ) -> None:
     with chat(cluster) as client:
         assert client.ask("hello") == f"{serving.id} hello"
-        cluster.program(f"start {second.id}")  # as on a drained server
-        assert client.closed() == "1012"
-    with chat(cluster) as client:
+        cluster.program(f"start {second.id} --fallback {serving.id}")
+        cluster.program(f"flip {second.id}")
+        cluster.program("revert")
         assert client.ask("hello") == f"{serving.id} hello"
         stream = cluster.stream(5, f"{LIVE}/live/events", "--header 'Accept: text/event-stream'")
         cluster.program(f"switch {second.id}")

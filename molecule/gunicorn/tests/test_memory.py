@@ -94,7 +94,8 @@ def test_leak_during_a_deploy_stops_at_the_ceiling(cluster: Cluster, serving: Re
     assert kernel_limit(cluster, "system-applications.slice") == CEILING
     with cluster.load() as load:
         try:
-            cluster.program(f"start {leaking.id}")
+            units = " ".join(f"example-{pool}@{leaking.id}" for pool in cluster.listing()["pools"])
+            cluster.node(f"systemctl start --no-block {units}")
             poll_until(
                 lambda: status(cluster)["*"].kills, lambda now: now > kills, seconds=120, poll_seconds=2
             )

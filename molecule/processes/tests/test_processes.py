@@ -85,8 +85,9 @@ def test_single_command_stops_without_etcd(cluster: Cluster) -> None:
 def test_single_command_switches_releases_without_running_twice(cluster: Cluster) -> None:
     cluster.wait_for_holder()
     for host in cluster.workers:
-        cluster.program(host, f"switch {NEXT} --later singles")
-        assert cluster.listing(host)["singles"]["bot"]["running"] == {GOOD: "active/running"}
+        cluster.program(host, f"start {NEXT}")
+        cluster.program(host, f"flip {NEXT}")
+    cluster.wait_for_holder(GOOD)
     cluster.switch(NEXT)
     cluster.wait_for_holder(NEXT)
     before, after = cluster.require_one_at_a_time()[-2:]

@@ -3,9 +3,9 @@ argument_specs:
   main:
     short_description: A Celery worker service for each queue of the application, and its scheduler.
     description:
-      - Each queue has a template service with one instance per release. `release switch` starts the new instance, waits
-        until a broker lists it as a consumer, and then stops the old one. The old one finishes its tasks; tasks that
-        exceed the queue's drain deadline go back to the queue.
+      - Each queue has a template service with one instance per release. A deploy starts the new instance as a standby,
+        moves the subscription to it, and stops the old one after the verdict. The old one finishes its tasks; tasks
+        that exceed the queue's drain deadline go back to the queue.
       - List role release before this one in a play.
       - Every worker host runs the scheduler. A lease in etcd decides which one is active.
     options:

@@ -4,7 +4,7 @@ argument_specs:
     short_description: The application's Gunicorn pools, each with one socket for all releases.
     description:
       - Each pool has a systemd socket and a template service with one instance per release. A new release starts beside
-        the old one on the same socket, and takes requests when it is ready.
+        the old one on the same socket, and takes requests when the deploy opens its gate.
       - In front of the sockets, nginx (request-buffer.service) accepts the load balancers' connections and buffers slow
         clients. HAProxy (request-queue.service) passes on as many requests as there are threads.
       - The role does not install releases. `bulkhead deploy` does. The role keeps the current release running.

@@ -3,9 +3,9 @@ argument_specs:
   main:
     short_description: Services for the application's long-running commands, and timers for its scheduled commands.
     description:
-      - Each copy of a long-running command has a template service with one instance per release, which `release switch`
-        starts and stops as it does for queues. For a command with `single`, every host has the service, and a lease in
-        etcd decides which one runs the command.
+      - Each copy of a long-running command has a template service with one instance per release. A deploy starts the
+        new instance beside the old one, which stops when the workers switch. For a command with `single`, every host
+        has the service, and a lease in etcd decides which one runs the command.
       - A timer fires on every host. The first host to claim the run in etcd runs the command, in its current release.
       - List role release before this one in a play. The application's settings must have ETCD_ADDRESSES, ETCD_USER,
         ETCD_PASSWORD, ETCD_PREFIX and ETCD_CA_FILE.
