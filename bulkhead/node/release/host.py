@@ -36,7 +36,7 @@ class ApplicationHost:
         self.current_link = self.directory / "current"
         self.previous_link = self.directory / "previous"
         self.static_link = self.directory / "static"
-        self.runtime = RUNTIME / self.application
+        self.runtime: pathlib.Path = RUNTIME / self.application
         self.environment_file: str = settings["environment_file"]
         self.migrate: list[str] = settings["migrate"]
         self.migrate_deadline_seconds: float = settings["migrate_deadline_seconds"]
