@@ -90,6 +90,7 @@ def split(tree: Iterable[Entry], depth: int = 2) -> list[list[Entry]]:
 
 
 def name_of(layer: Iterable[Entry]) -> str:
+    """Hosts verify stored releases with this and identity(), so neither may change."""
     return hashlib.sha256(json.dumps(sorted(layer)).encode()).hexdigest()
 
 

@@ -51,7 +51,8 @@ def _build_in(home: Path, order: Mapping[str, Any], tree: Path, copies: WorkingC
     source_root = tree.parent / f".{order['id']}.source"  # packages outside of the project's directory
     shutil.rmtree(source_root, ignore_errors=True)
     try:
-        source = _unpack(order, tree / "app", source_root)
+        with timed("unpack the source"):
+            source = _unpack(order, tree / "app", source_root)
         with timed("Python packages"):
             notes = _install(home, order, source, tree / "venv", environment, copies.of(tree / "venv"))
     finally:

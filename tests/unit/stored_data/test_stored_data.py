@@ -8,6 +8,7 @@ from cluster_fakes import inventory
 
 from bulkhead.cluster import history
 from bulkhead.config import secrets
+from bulkhead.node import layers
 from bulkhead.operations.commands.deploy import resume
 from bulkhead.operations.releases.store.local import manifest_of
 from bulkhead.operations.tiers.databases.restore import history as restores
@@ -63,6 +64,15 @@ def test_manifest_is_read(directory):
     assert (manifest.application, manifest.system, manifest.bytes) == ("shop", "debian-13-x86_64", 563722)
     assert manifest.migrations == ["orders/migrations/0002_remove_note.py"]
     assert list(manifest.migration_risks or ()) == (manifest.migrations if directory == FORMAT_2 else [])
+
+
+def test_stored_layers_keep_their_names():
+    name = layers.name_of([layers.Entry("app/café.py", "x", 1, "0" * 64), layers.Entry("app/a", "l", 0, "b")])
+    assert name == "3902e986744471ca215de0261764bae37163cd3323387777ab7bbdf622510f51"
+    assert (
+        layers.identity([name, "0" * 64])
+        == "58b9c38e66799acd8623c483292ee17de609be8645a14b2853ac46c837a95fd2"
+    )
 
 
 @pytest.mark.real_programs

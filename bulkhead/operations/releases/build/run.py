@@ -26,6 +26,7 @@ from bulkhead.operations.releases.migration_risks import risks
 from bulkhead.operations.releases.migrations import is_migration
 from bulkhead.operations.releases.store.local import add, adding, intact_layers, keep_lock, lock_file, stored
 from bulkhead.operations.releases.store.shared import fetch, share
+from bulkhead.status.units import byte_count
 
 
 def builder_of(inventory: Inventory) -> Host:
@@ -235,7 +236,7 @@ def build(
     known.report(RELEASE, built["notes"], session.say)
     new = sum(layer.bytes for layer in layers if layer.name not in present)
     session.say(
-        f"Built in {time.monotonic() - started:.0f} s, {manifest.bytes / 1e6:.1f} MB, "
-        f"of which {new / 1e6:.1f} MB are new"
+        f"Built in {time.monotonic() - started:.0f} s, {byte_count(manifest.bytes)}; "
+        f"downloaded {byte_count(new)}"
     )
     return Release(manifest, store)

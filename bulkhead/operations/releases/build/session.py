@@ -22,11 +22,13 @@ from bulkhead.operations.releases.build.inputs import source_layers
 from bulkhead.operations.releases.build.source import SourceFile
 from bulkhead.operations.releases.failure import build_failure
 from bulkhead.operations.releases.manifest import Say, layer_file
+from bulkhead.status.units import byte_count
 
 ON_BUILDER = Program("build-release")
 BUILD_TIMEOUT_SECONDS = 7200  # a first build may compile packages, and downloads all layers
 # Sending a source up to this size is faster than asking what the builder lacks.
 SMALL_SOURCE_BYTES = 200_000
+LARGE_UPLOAD_BYTES = 5_000_000  # takes long enough to be announced
 
 
 class Session:
@@ -52,6 +54,8 @@ class Session:
         for name in missing:
             content = gzip.compress(source[name], compresslevel=1)
             request += [header(name, len(content)), content]
+        if (size := sum(map(len, request))) > LARGE_UPLOAD_BYTES:
+            self.say(f"  {'':8}uploading {byte_count(size)} of the source")
         return self._call(command, b"".join(request), problem, properties)
 
     def _call(self, command: str, request: bytes, problem: str, properties: Sequence[str]) -> Any:
