@@ -45,10 +45,10 @@ class Host:
     def write(self, path: str, content: str) -> None:
         self.run(f"install -D --mode=644 /dev/stdin {path}", stdin=content)
 
-    def program(self, version: str, package: str, *arguments: str, **options: str) -> str:
+    def program(self, version: str, package: str, *arguments: str, redirect: str = "", **options: str) -> str:
         main = f"import sys; from bulkhead.node.{package}.commands import main; sys.exit(main(sys.argv[1:]))"
         python = shlex.join(["python3", "-Bc", main, *arguments])
-        return self.run(f"PYTHONPATH=/sources/{version} {python}", **options)
+        return self.run(f"PYTHONPATH=/sources/{version} {python} {redirect}", **options)
 
     def sql(self, statement: str) -> str:
         return self.run("psql -qAt --set=ON_ERROR_STOP=1", user="postgres", stdin=statement)
@@ -184,7 +184,11 @@ def test_release_is_installed_and_loads(host: Host, version: str) -> None:
     settings |= {"migrate": [], "migrate_deadline_seconds": 60, "groups": []}
     host.write("/etc/bulkhead/release.json", json.dumps(settings))
 
-    options = (f"--id={RELEASE}", f"--sha256={built['sha256']}", f"--archive=/root/{RELEASE}.tar.zst")
-    host.program(TODAY, "release", "receive", *options)
+    order = {"sha256": built["sha256"], "layers": {}}
+    frame = {"layer": built["sha256"], "bytes": built["bytes"]}
+    host.write("/tmp/order", f"{json.dumps(order)}\n{json.dumps(frame)}\n")
+    host.run(f"cat /root/{RELEASE}.tar.zst >> /tmp/order")
+    response = host.program(TODAY, "release", "receive", RELEASE, redirect="< /tmp/order")
+    assert json.loads(response) == {"missing": []}
 
     host.run(f"cd /srv/shop/releases/{RELEASE}/app; ../venv/bin/gunicorn --check-config shop:application")

@@ -12,14 +12,16 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from bulkhead.cluster.connections import Connections, Result
+from bulkhead.cluster.connections import Connections, Result, answers_of
+from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Host
 from bulkhead.config.places import FILES
 from bulkhead.errors import HostError
 from bulkhead.operations.releases.build.run import find_or_build
-from bulkhead.operations.releases.manifest import Release, path_on_node
+from bulkhead.operations.releases.manifest import Release
+from bulkhead.operations.releases.store.staging import stage
 from bulkhead.operations.skeleton.containers import Nodes
 
 PROGRAM = "/usr/local/lib/bulkhead/release"
@@ -68,11 +70,8 @@ class Cluster:
         return find_or_build(inventory, self.connections, print)
 
     def receive(self, host: Host, release: Release) -> None:
-        archive = str(path_on_node(release))
-        self.connections.put(host, release.archive, archive)
-        self.program(
-            host, f"receive --id {release.id} --sha256 {release.manifest.sha256} --archive {archive}"
-        )
+        actions = Actions(self.connections, None)
+        answers_of(stage(self.connections, actions, release, [host], print), doing="Staging")
 
     # --- hosts ---
 

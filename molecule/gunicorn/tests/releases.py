@@ -12,14 +12,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from bulkhead.cluster.connections import Connections, Result
+from bulkhead.cluster.connections import Connections, Result, answers_of
+from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import FILES
 from bulkhead.errors import UnreachableError
 from bulkhead.operations.releases.build.run import find_or_build
-from bulkhead.operations.releases.manifest import Release, path_on_node
+from bulkhead.operations.releases.manifest import Release
+from bulkhead.operations.releases.store.staging import stage
 
 PROGRAM = "/usr/local/lib/bulkhead/release"
 STATE = Path(os.environ["BULKHEAD_STATE"])
@@ -64,13 +66,12 @@ class Cluster:
     def release(self, name: str, **files: str) -> Release:
         """Builds a release, or takes it from the store, and sends it to the host."""
         release = find_or_build(self.inventory_of(name, **files), self.connections, print)
-        self.receive(release, release.manifest.sha256)
+        self.receive(release)
         return release
 
-    def receive(self, release: Release, sha256: str, check: bool = True) -> Result:
-        archive = str(path_on_node(release))
-        self.connections.put(self.app, release.archive, archive)
-        return self.program(f"receive --id {release.id} --sha256 {sha256} --archive {archive}", check=check)
+    def receive(self, release: Release) -> None:
+        actions = Actions(self.connections, None)
+        answers_of(stage(self.connections, actions, release, [self.app], print), doing="Staging")
 
     # --- the host ---
 

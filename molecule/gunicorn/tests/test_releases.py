@@ -3,11 +3,13 @@
 The load uses keep-alive connections through HAProxy and never retries, so every lost request counts.
 """
 
+import json
 import re
 import shlex
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import pytest
 from releases import PROGRAM, Cluster
@@ -101,8 +103,7 @@ def test_started_release_gets_no_request_and_the_next_switch_stops_it(
     cluster: Cluster, serving: Release, second: Release
 ) -> None:
     with cluster.load() as seen:
-        cluster.program(f"start {second.id}")
-        cluster.node(f"systemctl start example-web@{second.id}")  # until it is up
+        cluster.program(f"start {second.id} --fallback {serving.id}")
         assert cluster.running() == sorted([serving.id, second.id])
         cluster.program(f"switch {serving.id}")
     assert cluster.running() == [serving.id]
@@ -115,7 +116,6 @@ def test_an_unready_release_never_takes_a_request_and_the_old_one_stays(
 ) -> None:
     broken = cluster.release("broken", unready="")
     # Start it before the switch, so that the role's start deadline can be shortened for this run.
-    cluster.program(f"start {broken.id}")
     cluster.node("systemctl start " + " ".join(f"example-{pool}@{broken.id}" for pool in ("web", "api")))
     shorter = 's/"start_deadline_seconds": 240/"start_deadline_seconds": 2/'
     cluster.node(f"sed -i.kept '{shorter}' /etc/bulkhead/release.d/gunicorn.json")
@@ -127,7 +127,7 @@ def test_an_unready_release_never_takes_a_request_and_the_old_one_stays(
     assert refused.code == 1
     assert "the release says no" in refused.stderr
     assert f"@{broken.id}.service" in refused.stderr
-    assert f"serving: {serving.id}" in refused.stdout
+    assert f"serving {serving.id}" in refused.stdout
     assert seen.failures == []
     assert set(seen.releases) == {serving.id}
     listing = cluster.listing()
@@ -183,10 +183,8 @@ def test_concurrent_switch_is_refused(cluster: Cluster, serving: Release, second
 
 def test_a_wrong_digest_is_refused_with_both_values(cluster: Cluster, second: Release) -> None:
     fresh = find_or_build(cluster.inventory_of("digest"), cluster.connections, print)
-    refused = cluster.receive(fresh, "0" * 64, check=False)
-    assert refused.code == 1
-    assert "0" * 64 in refused.stderr
-    assert fresh.manifest.sha256 in refused.stderr
+    with pytest.raises(FailedError, match=f"{fresh.manifest.sha256}, expected {'0' * 64}"):
+        cluster.receive(replace(fresh, manifest=replace(fresh.manifest, sha256="0" * 64)))
     assert fresh.id not in cluster.listing()["releases"]
     wrong = cluster.program(f"switch {second.id} --sha256 {'0' * 64}", check=False)
     assert wrong.code == 1
@@ -207,11 +205,12 @@ def test_archive_with_unsafe_members_is_refused(cluster: Cluster, command: str) 
     script = command.format(id=release)
     cluster.node(f"rm -rf /run/hostile; mkdir /run/hostile; cd /run/hostile; ({script}) | zstd -q -o archive")
     digest = cluster.node("sha256sum /run/hostile/archive").stdout.split()[0]
-    refused = cluster.program(
-        f"receive --id {release} --sha256 {digest} --archive /run/hostile/archive", check=False
-    )
+    size = int(cluster.node("stat -c %s /run/hostile/archive").stdout)
+    lines = [json.dumps({"sha256": digest, "layers": {}}), json.dumps({"layer": digest, "bytes": size})]
+    request = f"printf '%s\\n' {shlex.join(lines)}; cat /run/hostile/archive"
+    refused = cluster.node(f"({request}) | {PROGRAM} receive {release}", check=False)
     assert refused.code == 1
-    assert "the archive" in refused.stderr
+    assert "archive" in refused.stderr
     assert release not in cluster.listing()["releases"]
     assert cluster.node("ls -A /srv/example/releases | grep incoming", check=False).stdout == ""
 
@@ -326,12 +325,13 @@ def test_a_failing_migration_stops_the_deploy_with_nothing_switched(
 
 
 def test_builds_are_reproducible(cluster: Cluster, first: Release) -> None:
-    kept = first.archive.rename(first.archive.with_suffix(".kept"))
+    manifest = first.store / f"{first.id}.json"
+    kept = manifest.rename(manifest.with_suffix(".kept"))
     try:
         again = find_or_build(cluster.inventory_of("first"), cluster.connections, print)
         assert again.manifest.sha256 == first.manifest.sha256
     finally:
-        kept.replace(first.archive)
+        kept.replace(manifest)
 
 
 def test_prune_keeps_the_current_and_the_previous_release(

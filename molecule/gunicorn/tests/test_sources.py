@@ -39,6 +39,6 @@ def test_git_subdirectory_with_a_submodule_and_a_compiled_package_deploys(
     )
     release = find_or_build(inventory, cluster.connections, print)
     assert release.manifest.commit == commit
-    cluster.receive(release, release.manifest.sha256)
+    cluster.receive(release)
     cluster.program(f"switch {release.id}")
     cluster.wait_serving(release.id)

@@ -5,10 +5,13 @@ import shutil
 from collections.abc import Callable
 from typing import Any
 
+from bulkhead.cluster.connections import answers_of
+from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import FILES
 from bulkhead.operations.releases.build.run import find_or_build
-from bulkhead.operations.releases.manifest import Release, path_on_node
+from bulkhead.operations.releases.manifest import Release
+from bulkhead.operations.releases.store.staging import stage
 from tests.forge import PORT, STATE, Forge, Person
 
 __all__ = ["PORT", "PUBLIC", "Hosts", "Person", "wait_until"]
@@ -37,9 +40,8 @@ class Hosts(Forge):
         release = find_or_build(
             dataclasses.replace(self.inventory, application=application), self.connections, print
         )
-        archive = str(path_on_node(release))
-        self.connections.put(self.server, release.archive, archive)
-        self.program(f"receive --id {release.id} --sha256 {release.manifest.sha256} --archive {archive}")
+        actions = Actions(self.connections, None)
+        answers_of(stage(self.connections, actions, release, [self.server], print), doing="Staging")
         return release
 
     def sessions(self) -> list[str]:

@@ -4,7 +4,6 @@ import json
 import shlex
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
@@ -12,7 +11,6 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.config import inventory
 from bulkhead.config.inventory import Host
 from bulkhead.config.tiers import TIERS
-from bulkhead.errors import CommandError
 from bulkhead.operations.releases.build import unit as build_unit
 from tests.lab_operator import STATE, bulkhead, healthy_status, on, run, status, take_backup
 from tests.load import Load
@@ -132,26 +130,9 @@ def test_build_cannot_connect_to_etcd(ssh: Connections, builder: Host) -> None:
     assert ssh.run(builder, f"bash -c {shlex.quote(script)}").stdout.split() == targets.split()
 
 
-def test_build_can_only_read_its_upload(ssh: Connections, builder: Host) -> None:
-    path = build_unit.upload(ssh, builder, b"source")
-    parents = f"{build_unit.SOURCES} /srv/{inventory.load().application['name']}"
-    assert as_build(ssh, builder, f"cat {path}; find {path} {parents} -maxdepth 0 -writable") == "source"
-    ssh.run(builder, f"rm {path}")
-
-
-def test_download_has_only_the_build_users_permissions(
-    ssh: Connections, builder: Host, tmp_path: Path
-) -> None:
-    private, archive = "/run/bulkhead-test-private", f"{build_unit.home_of(builder)}/test.tar.zst"
-    ssh.put(builder, b"marker", private, mode=0o600)
-    as_build(ssh, builder, f"ln -sf {private} {archive}")
-    try:
-        with pytest.raises(CommandError, match="Permission denied"):
-            build_unit.download(ssh, builder, archive, tmp_path / "archive", 0)
-    finally:
-        build_unit.remove(ssh, builder, archive)
-        ssh.run(builder, f"rm {private}")
-    assert list(tmp_path.iterdir()) == []
+def test_build_cannot_write_to_the_applications_directory(ssh: Connections, builder: Host) -> None:
+    directory = f"/srv/{inventory.load().application['name']}"
+    assert as_build(ssh, builder, f"find {directory} -maxdepth 0 ! -writable") == directory
 
 
 def test_pools_queues_and_commands_have_no_etcd_password(ssh: Connections) -> None:

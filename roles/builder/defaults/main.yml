@@ -4,7 +4,7 @@
 # Builds run as this user; packages' code runs during a build.
 builder_user: bulkhead-build
 
-# Archives, pip's cache and the user's home.
+# The user's home, with the caches of the source and of packages.
 builder_directory: /var/lib/bulkhead-build
 
 # A release is built at the path it will have on the hosts, because a virtual environment contains absolute paths.

@@ -3,7 +3,7 @@ argument_specs:
   main:
     short_description: A host that builds releases, on the same platform as the application's hosts.
     description:
-      - Only this host needs a package index. The others receive finished archives.
+      - Only this host needs a package index. The others receive finished releases.
       - Uses the index in the host's pip configuration (/etc/pip.conf), or PyPI.
     options:
       builder_is_shared:
@@ -25,7 +25,7 @@ argument_specs:
       builder_directory:
         type: str
         default: /var/lib/bulkhead-build
-        description: Home of that user, with archives and the package cache.
+        description: Home of that user, with the caches of the source and of packages.
       builder_releases_directory:
         type: str
         default: "/srv/{{ builder_application }}/releases"

@@ -52,7 +52,7 @@ release_certificate_group: ""
 # others. It needs role pki.
 release_hosts: []
 
-# Next to the port for release archives.
+# Additional applications use the ports that follow it.
 release_catch_up_port: 8435
 
 # For an additional application, `-NAME`. It ends the names of its files, units and programs.

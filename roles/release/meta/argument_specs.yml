@@ -5,7 +5,8 @@ argument_specs:
     description:
       - Shared by application servers and workers. List it before the service roles (gunicorn, celery) in a play. They
         register their services with the program.
-      - The role does not install releases. `bulkhead deploy` does.
+      - The role does not install releases. `bulkhead deploy` does. The role ends a switch that a deploy has left
+        unfinished, and installs the timer that does the same after 120 s.
     options:
       release_suffix:
         type: str
@@ -99,7 +100,7 @@ argument_specs:
       release_catch_up_port:
         type: int
         default: 8435
-        description: Port on which they serve the live release to a host that has missed a deploy.
+        description: Port on which they serve releases to each other, in a deploy and after a missed one.
       release_memory_limits:
         type: dict
         default: {}
