@@ -22,14 +22,12 @@ def inherited(left: Left | None, operation: str, release: str) -> Mapping[str, s
 
 
 def last_command(
-    left: Left | None, operation: str, release: str, command: Sequence[str] | None
+    left: Left | None, release: str, command: Sequence[str] | None
 ) -> tuple[Sequence[str], bool]:
-    """Returns this deploy's `after` command, and whether an unfinished deploy of the release still owes
-    it."""
-    same = left is not None and left.open and (left.operation, left.release) == (DEPLOY, release)
-    if operation == ROLLBACK or (same and left is not None and left.finished):
-        return (), False
-    return command or (), same
+    """Returns this deploy's `after` command, and whether an unfinished deploy of the release owes it."""
+    if left and left.open and (left.operation, left.release) == (DEPLOY, release):
+        return ((), False) if left.finished else (command or (), True)
+    return command or (), False
 
 
 def ran_since(operations: Sequence[Sequence[Entry]], release: str | None) -> list[str]:
@@ -101,7 +99,7 @@ def release_before(
             return last.release
         raise RefusedError(
             f"The last operation was already a rollback: to {last.release}, by {last.by} at {last.at}.",
-            hint=_pick_release(command_line),
+            hint=pick_release(command_line),
         )
     if unfinished_last and last is not None and set(last.before.values()) == {last.release}:
         return last.release  # it changed only the settings
@@ -111,12 +109,12 @@ def release_before(
     if not candidates:
         raise RefusedError(
             "There is no release to roll back to: no host has run another fully deployed release.",
-            hint=_pick_release(command_line),
+            hint=pick_release(command_line),
         )
     return candidates.most_common(1)[0][0]
 
 
-def _pick_release(command_line: CommandLine) -> str:
+def pick_release(command_line: CommandLine) -> str:
     return (
         f"Pick a release from `{command_line('releases')}`, then run: {command_line('rollback', 'RELEASE')}"
     )

@@ -45,12 +45,13 @@ class RealDeployCluster(RealPools):
         application: Application,
         release: Release | None = None,
         settings: Mapping[str, Settings] | None = None,
+        known: KnownWarnings | None = None,
     ) -> None:
         super().__init__(inventory, connections, actions, application)
         self._application = application
         self._release = release  # has the archive to send; None if every host has the release
         self._settings = settings or {}
-        self.known = KnownWarnings()
+        self._known = known or KnownWarnings()
         # Read here, so that an invalid setting is an error before anything is switched.
         self._switch_seconds, self._migrate_seconds = self._deadlines()
 
@@ -83,7 +84,7 @@ class RealDeployCluster(RealPools):
             host,
             problems,
             say,
-            known=self.known,
+            known=self._known,
             command_line=self._inventory.command_line,
         )
 

@@ -164,7 +164,6 @@ def require_sound(
     target: Target,
     pools: Sequence[ServerPool],
     *,
-    max_failed: int,
     has_balancers: bool,
     repairs: bool,
     application: str = "",
@@ -176,7 +175,6 @@ def require_sound(
 
     `repairs`: the operation may start on an unhealthy cluster. `on`: formats a command to run on a host.
     """
-    _require_nodes(facts, max_failed)
     _require_space(facts, target, f"/srv/{application}", on, suffix)
     if not has_balancers:
         return
@@ -205,7 +203,8 @@ def require_sound(
             )
 
 
-def _require_nodes(facts: DeployFacts, max_failed: int) -> None:
+def require_hosts(facts: DeployFacts, max_failed: int, skipped: Sequence[str] = ()) -> None:
+    """Raises RefusedError if too many are unreachable."""
     reasons = "".join(f"\n  {host}: {reason}" for host, reason in facts.lost.items())
     if not facts.nodes:
         raise RefusedError(
@@ -214,7 +213,8 @@ def _require_nodes(facts: DeployFacts, max_failed: int) -> None:
     if len(facts.lost) > max_failed:
         raise RefusedError(
             f"{len(facts.lost)} of {len(facts.lost) + len(facts.nodes)} hosts are unreachable:{reasons}",
-            hint=f"Restore them (see `bulkhead status`), or leave them out: --skip {','.join(facts.lost)}",
+            hint="Restore them (see `bulkhead status`), or leave them out: "
+            f"--skip {','.join([*skipped, *facts.lost])}",
         )
 
 
