@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import cluster_fakes
 import pytest
 import rollout_fakes
-from rollout_fakes import POOLS, TARGET
+from rollout_fakes import TARGET
 
 from bulkhead.cluster.connections import map_hosts
 from bulkhead.errors import FailedError, HostError, SettingsError
@@ -33,6 +33,7 @@ def _without_systemd(monkeypatch, tmp_path):
     monkeypatch.setattr(systemd, "systemctl", lambda *_, **__: "")
     monkeypatch.setattr(systemd, "BOOT_LINKS", tmp_path / "boot")
     monkeypatch.setattr(host, "LOCK_FILE", tmp_path / "lock")
+    monkeypatch.setattr(host, "RUNTIME", tmp_path)
 
 
 def mark(node, release=NEW, own=CONVERGED, serial=1, name="one"):
@@ -68,7 +69,7 @@ def test_missed_rollback_restores_the_old_settings(node):
 def test_mark_is_obeyed_only_once(node):
     catch_up.accept(node, "one", mark(node))
     catch_up.catch_up(node, GROUP)
-    switch.switch(node, OLD, None)
+    switch.switch(node, OLD)
     catch_up.accept(node, "one", mark(node))
     assert not is_out(node)
 
@@ -224,7 +225,7 @@ def marked(monkeypatch, nodes, release=TARGET.id, failed=(), dead=(), **plan):
 
     monkeypatch.setattr(left_out, "call", reach)
     monkeypatch.setattr(left_out.facts, "listing", reach)
-    planned = make_plan(DEPLOY, TARGET, nodes, POOLS, {}, **plan)
+    planned = make_plan(DEPLOY, TARGET, nodes, **plan)
     connections, own = SimpleNamespace(map_hosts=map_hosts), {"app1": {}, "app2": {}}
     left_out.Marker(cluster_fakes.inventory(), connections, None, planned, own)(release, failed)
     return stored

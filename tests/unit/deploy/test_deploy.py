@@ -1,492 +1,451 @@
-"""`bulkhead deploy` and `bulkhead rollback` from their arguments to the ledger, with fake hosts.
-
-This inventory has no load balancer: every host is switched in place. test_deploy_run.py has the other cases.
-"""
+"""Deploys and rollbacks, from the command to the ledger. By default, three hosts run every tier."""
 
 import json
-from dataclasses import replace
-from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
+from functools import partial
+from itertools import count
 
-import cluster_fakes
 import pytest
+from rollout_fakes import NEW, OLD
 
-from bulkhead.cluster.archive import interpreter
-from bulkhead.cluster.connections import Result
-from bulkhead.config import inventory as inventories
-from bulkhead.config.inventory import Host, Inventory
-from bulkhead.errors import Error, FailedError, RefusedError, RolledBackError, SettingsError
-from bulkhead.operations.commands.deploy import prepare
-from bulkhead.operations.commands.deploy import run as subject
-from bulkhead.operations.commands.deploy.request import DeployRequest
-from bulkhead.operations.releases.manifest import PROGRAM, Manifest, Release
-from bulkhead.operations.tiers.app_servers import drain
-from bulkhead.operations.tiers.application import facts
+from bulkhead.cluster.waiting import poll_until
+from bulkhead.errors import FailedError, LostError, PartialError, RefusedError
+from bulkhead.operations.commands.deploy import rollout
 from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from tests.unit.deploy.simulated_hosts import FIX, THREE, Cluster, commands
 
-ID = "0123456789ab"
-OLD = "ba9876543210"
-SHA256 = "a" * 64
-POOL = {
-    "kind": "http",
-    "port": 8001,
-    "routes": [{"path": "/"}],
-    "workers": 1,
-    "threads": 1,
-    "timeout_seconds": 1,
-    "server_timeout_seconds": 2,
-    "queue_timeout_seconds": 1,
-    "drain_deadline_seconds": 40,
-    "memory_megabytes": 64,
-    "min_healthy": 0,
-}
-APPLICATION: dict[str, Any] = {
-    "name": "shop",
-    "source": "shop",
-    "requirements": "requirements.txt",
-    "wsgi": "shop:application",
-    "migrate": ["python", "manage.py", "migrate"],
-    "health": {"live": "/livez", "ready": "/readyz"},
-    "pools": {"web": POOL},
-}
-QUEUE = {
-    "concurrency": 1,
-    "prefetch": 1,
-    "soft_time_limit_seconds": 10,
-    "time_limit_seconds": 20,
-    "memory_megabytes": 256,
-    "drain_deadline_seconds": 600,
-}
+GREETING = {"GREETING": "hello"}
+SEPARATE = {"servers": ("host1", "host2"), "workers": ("host3", "host4"), "at_once": "50%"}
+each_layout = pytest.mark.parametrize("layout", [{}, SEPARATE], ids=["shared", "separate, in waves"])
 
 
 @pytest.fixture
-def inventory(tmp_path: Path) -> Inventory:
-    common = {
-        "environment_name": "test",
-        "virtual_addresses": [],
-        "application": APPLICATION,
-        "release_store": str(tmp_path),
-    }
-    hosts = {
-        name: {"ansible_host": f"192.0.2.{number}", **common}
-        for number, name in enumerate(["app1", "app2"], 1)
-    }
-    return inventories.from_data(
-        {
-            "_meta": {"hostvars": hosts},
-            "all": {"children": ["app_servers"]},
-            "app_servers": {"hosts": [*hosts]},
-        },
-        sources="here",
-    )
+def new_cluster(tmp_path_factory, monkeypatch):
+    def create(**layout):
+        monkeypatch.undo()
+        return Cluster(tmp_path_factory.mktemp("store"), monkeypatch, **layout)
+
+    return create
 
 
-@pytest.fixture(autouse=True)
-def release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Release:
-    release = Release(Manifest(ID, "shop", "abi", "debian-13", SHA256, 7, 10, "builder1", "today"), tmp_path)
-    monkeypatch.setattr(prepare, "find_or_build", lambda *_, **__: release)
-    return release
+@pytest.fixture
+def cluster(new_cluster):
+    return new_cluster()
 
 
-class Nodes:
-    """Fake hosts: responds to calls of their release program, and records changes of releases in order."""
-
-    def __init__(self, **current: str | None) -> None:
-        self.current = current
-        self.received = {host: {release} if release else set() for host, release in current.items()}
-        self.previous = dict.fromkeys(current)
-        self.calls: list[str] = []
-        self.fails: dict[str, str] = {}
-        self.once: dict[str, str] = {}
-
-    def run(self, host: Host, command: str, **_: Any) -> Result:
-        arguments = command.removeprefix(" ".join(interpreter())).split()
-        if arguments[:2] == ["cd", "/srv/shop/current"]:  # settings of the live release that would change
-            return Result("[]", "", 0)
-        if arguments[0] == "cd":  # the files of migrations
-            return Result(f"= {OLD}\n./m/migrations/0001.py\n= {ID}\n./m/migrations/0002.py\n", "", 0)
-        if arguments[0] == "node":  # the probe for certificates that are due
-            return Result(json.dumps({"parts": {}, "errors": {}}), "", 0)
-        assert arguments[0] == PROGRAM
-        if arguments[1] not in ("list", "configure", "check"):
-            self.calls.append(f"{host.name} {arguments[1]}")
-        call = f"{host.name} {arguments[1]}"
-        if (reason := self.fails.get(call) or self.once.pop(call, None)) is not None:
-            return Result("", f"release: {reason}\n", 1)
-        if arguments[1] == "list":
-            return Result(json.dumps(self.listing(host.name)), "", 0)
-        if arguments[1] == "check":
-            return Result(json.dumps({"problems": []}), "", 0)
-        if arguments[1] == "receive":
-            self.received[host.name].add(ID)
-            return Result(json.dumps({"missing": []}), "", 0)
-        if arguments[1] == "migrate":
-            return Result("Applied one.\n", "", 0)
-        if arguments[1] == "switch":
-            self.previous[host.name] = self.current[host.name]
-            self.current[host.name] = arguments[2]
-        return Result("", "", 0)
-
-    def listing(self, host: str) -> dict[str, Any]:
-        current = self.current[host]
-        pool = (
-            {"running": {current: "active/running"}, "enabled": [current]}
-            if current
-            else {"running": {}, "enabled": []}
-        )
-        return {
-            "application": "shop",
-            "current": current,
-            "previous": self.previous[host],
-            "pools": {"web": pool},
-            **dict.fromkeys(("behind", "drained", "free_bytes")),
-            "reserve_bytes": 0,
-            "mark": {"serial": 0, "missed": []},
-            "settings": {"running": {}},
-            "description": {},
-            "releases": {release: {"sha256": SHA256} for release in self.received[host]},
-        }
-
-    def outdated(self) -> list[Host]:
-        return []
-
-    def map_hosts(self, hosts: Any, function: Any, **_: Any) -> dict[str, Any]:
-        results: dict[str, Any] = {}
-        for host in hosts:
-            try:
-                results[host.name] = function(host)
-            except Error as error:
-                results[host.name] = error
-        return results
+def on(step, *hosts):
+    return [f"{host} {step}" for host in hosts or THREE]
 
 
-def run(inventory: Inventory, nodes: Nodes, operation: str = "deploy", **options: Any) -> list[str]:
-    output: list[str] = []
-    request = DeployRequest(operation, **{"yes": True, **options})
-    subject.operate(inventory, nodes, request, output.append)  # type: ignore[arg-type]  # a fake
-    return output
+def at_each_call(new_cluster, command, fault, *, after="", **request):
+    """Yields a new cluster and the command's error, with the fault before its first call, its second, ..."""
+    for number in count():
+        cluster = new_cluster()
+        if after:
+            cluster.succeeds(after)
+        cluster.on[number] = partial(fault, cluster)
+        error = cluster.bulkhead(command, **request)
+        if cluster.on:
+            assert number > 10
+            return
+        yield cluster, error
 
 
-def ledger(tmp_path: Path) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in (tmp_path / "operations.jsonl").read_text().splitlines()]
+def assert_advice_works(cluster, hint, index, **request):
+    """`index`: of the command to follow, if the hint has several."""
+    command = commands(hint)[index]
+    cluster.succeeds(command, **request)
+    cluster.wait()
+    assert cluster.runs_only(OLD if "rollback" in command else NEW), command
+    assert not cluster.status_hint()
 
 
-def test_deploy_uploads_migrates_once_and_switches_one_host_at_a_time(
-    inventory: Inventory, tmp_path: Path
-) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    output = run(inventory, nodes)
-    assert sorted(nodes.calls[:2]) == ["app1 receive", "app2 receive"]
-    assert nodes.calls[2:] == ["app1 migrate", "app1 switch", "app2 switch", "app1 prune", "app2 prune"]
-    assert any("[1/5]" in line for line in output)
-    assert output[-1].startswith(f"Deployed {ID} to 2 hosts in ")
-    first, *steps, last = ledger(tmp_path)
-    assert first["before"] == {"app1": OLD, "app2": OLD}
-    assert [entry["event"] for entry in steps] == [
-        "staged", "migrating", "migrated",
-        "batch", "swapping", "switching", "switched", "back",
-        "batch", "swapping", "switching", "switched", "back",
+# --- the order of steps -------------------------------------------------------------------------------------
+
+
+def test_all_workers_switch_before_the_first_server(cluster):
+    cluster.succeeds("deploy")
+    assert cluster.steps() == [
+        "host1 migrate", *on("start"), *on("flip workers"), "host1 flip pools", "verdict host1",
+        *on("flip pools", "host2", "host3"), "verdict host2 host3 last", *on("finish"),
     ]  # fmt: skip
-    assert last["result"] == "done"
-    (timeline,) = (tmp_path / "timelines").iterdir()
-    assert timeline.read_text().startswith("<")
+    assert cluster.runs_only(NEW)
+    assert cluster.output[-2].startswith(f"Deployed {NEW} to 3 hosts")
+    numbers = [line.split()[0] for line in cluster.output if line.startswith("[")]
+    assert numbers == [f"[{number}/8]" for number in range(1, 9)]
 
 
-def test_first_release_skips_the_bake(inventory: Inventory) -> None:
-    assert "  bake: none" in run(inventory, Nodes(app1=None, app2=None))
-    assert "  bake: watch each batch for up to 30 s" in run(inventory, Nodes(app1=OLD, app2=None))
-    output = run(inventory, Nodes(app1=None, app2=None), options={"bake": 7})
-    assert "  bake: watch each batch for 7 s" in output
+def test_rollback_switches_the_servers_first_without_migration_or_watch(cluster):
+    cluster.succeeds("deploy")
+    cluster.succeeds("rollback")
+    assert cluster.steps() == [*on("start"), *on("flip pools"), *on("flip workers"), *on("finish")]
+    assert cluster.runs_only(OLD)
+    assert any("shop.0002_more" in line for line in cluster.output)
 
 
-def test_deploying_the_live_release_changes_nothing(inventory: Inventory, tmp_path: Path) -> None:
-    nodes = Nodes(app1=ID, app2=ID)
-    output = run(inventory, nodes)
-    assert nodes.calls == []
-    assert "Nothing was changed" in output[-1]
-    (entry,) = ledger(tmp_path)
-    assert (entry["event"], entry["result"]) == ("ended", "done")
+def test_each_wave_stops_its_old_release_before_the_next_starts(new_cluster):
+    cluster = new_cluster(servers=THREE, workers=("worker1",), at_once="67%")
+    cluster.succeeds("deploy")
+    assert cluster.steps()[1:-4] == [
+        "worker1 start workers", "worker1 flip workers", "worker1 stop-old workers",
+        *on("start pools", "host1", "host2"), "host1 flip pools", "verdict host1", "host2 flip pools",
+        *on("stop-old pools", "host1", "host2"),
+        "host3 start pools", "host3 flip pools", "verdict host2 host3 last",
+    ]  # fmt: skip
+    assert cluster.runs_only(NEW)
 
 
-def test_upload_and_switch_are_skipped_where_already_done(
-    inventory: Inventory,
-) -> None:
-    nodes = Nodes(app1=ID, app2=OLD)
-    nodes.received["app2"].add(ID)
-    run(inventory, nodes)
-    assert nodes.calls == ["app2 migrate", "app2 switch", "app1 prune", "app2 prune"]
+def test_first_release_switches_everywhere_without_a_watch(new_cluster):
+    cluster = new_cluster(release=None, at_once="25%")
+    cluster.succeeds("deploy")
+    assert cluster.steps()[1:] == [*on("start"), *on("flip workers"), *on("flip pools"), *on("finish")]
 
 
-def test_second_rollback_needs_an_explicit_release(inventory: Inventory) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    run(inventory, nodes)
-    nodes.calls.clear()
-    output = run(inventory, nodes, "rollback")
-    assert nodes.current == {"app1": OLD, "app2": OLD}
-    assert "app1 migrate" not in nodes.calls
-    assert output[-1].startswith(f"Rolled back to {OLD} on 2 hosts in ")
-    with pytest.raises(RefusedError, match="was already a rollback"):
-        run(inventory, nodes, "rollback")
-    run(inventory, nodes, "rollback", release=ID)
-    assert nodes.current == {"app1": ID, "app2": ID}
+def test_drained_server_switches_last_and_is_not_judged(cluster):
+    cluster.drained = ["host1"]
+    cluster.succeeds("deploy --batches 1,2")
+    assert cluster.steps()[-8:-3] == [
+        "host2 flip pools", "verdict host2", "host3 flip pools", "verdict host3 last", "host1 flip pools",
+    ]  # fmt: skip
+    assert "bulkhead undrain host1" in cluster.output[-2]
 
 
-def test_rollback_to_a_missing_release_is_refused(inventory: Inventory) -> None:
-    with pytest.raises(RefusedError, match=f"Release {'c' * 12} is not on app1, app2"):
-        run(inventory, Nodes(app1=OLD, app2=OLD), "rollback", release="c" * 12)
-
-
-def test_held_deploy_resumes_where_it_stopped(inventory: Inventory) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    nodes.fails["app2 switch"] = "no memory"
-    with pytest.raises(FailedError, match="no memory"):
-        run(inventory, nodes, options={"on_failure": "hold"})
-    assert nodes.current == {"app1": ID, "app2": OLD}
-    nodes.fails.clear()
-    nodes.calls.clear()
-    output = run(inventory, nodes, resume=True)
-    assert nodes.current == {"app1": ID, "app2": ID}
-    assert "app1 switch" not in nodes.calls
-    assert "app2 migrate" not in nodes.calls  # it ran the first time
-    assert any(line.startswith(f"The last deploy ({ID}") for line in output)
-    with pytest.raises(RefusedError, match="no deploy to resume"):
-        run(inventory, nodes, resume=True)
-
-
-@pytest.mark.parametrize("command", ["resume", "rollback", "deploy"])
-def test_deploy_interrupted_after_its_last_switch_is_verified_pruned_and_closed(
-    inventory: Inventory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str
-) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    # A failed final check leaves the same state as a dead controller: all switched, but the deploy open.
-    with monkeypatch.context() as patched:
-        patched.setattr(subject.outside, "prove", fail("external check failed"))
-        with pytest.raises(FailedError, match="external check failed"):
-            run(inventory, nodes)
-    release = ID
-    if command == "rollback":
-        nodes.current = {"app1": OLD, "app2": OLD}
-        release = OLD
-    nodes.calls.clear()
-    verified: list[str] = []
-    monkeypatch.setattr(
-        subject.outside, "prove", lambda _inventory, _application, plan, *_: verified.append(plan.target.id)
+def test_leases_are_renewed_during_the_watch(cluster, monkeypatch):
+    monkeypatch.setattr(rollout, "RENEW_SECONDS", 0.01)
+    renewed = []
+    monkeypatch.setattr(RealDeployCluster, "lease", lambda _, *call: renewed.append(call))
+    expected = (list(THREE), "renew")
+    cluster.on["verdict host1"] = lambda: poll_until(
+        lambda: expected in renewed, seconds=30, poll_seconds=0.01
     )
-    output = run(
-        inventory, nodes, "rollback" if command == "rollback" else "deploy", resume=command == "resume"
-    )
-    assert nodes.calls == ["app1 prune", "app2 prune"]
-    assert verified == [release]
-    assert any("all hosts are already switched" in line for line in output)
-    first, last = ledger(tmp_path)[-2:]
-    assert (first["event"], last["event"], last["result"]) == ("began", "ended", "done")
-    # It is closed now.
-    with pytest.raises(RefusedError, match="no deploy to resume"):
-        run(inventory, nodes, resume=True)
+    cluster.succeeds("deploy")
+    assert expected in renewed
 
 
-def fail(message: str) -> Any:
-    def raised(*_: Any) -> None:
-        raise FailedError(message)
-
-    return raised
+# --- commands that change nothing ---------------------------------------------------------------------------
 
 
-def with_variables(inventory: Inventory, **variables: Any) -> Inventory:
-    everyone = {
-        name: replace(host, variables={**host.variables, **variables})
-        for name, host in inventory.everyone.items()
-    }
-    return replace(inventory, everyone=everyone)
+def test_second_deploy_changes_nothing(cluster):
+    cluster.succeeds("deploy")
+    cluster.succeeds("deploy")
+    assert cluster.calls == on("list")
+    cluster.fails("deploy --resume", 3)
 
 
-@pytest.mark.parametrize("name", ["gunicorn_start_deadline_seconds", "release_migrate_deadline_seconds"])
-def test_invalid_deadline_is_reported_before_any_change(name: str, inventory: Inventory) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    with pytest.raises(SettingsError, match=name):
-        run(with_variables(inventory, **{name: "{{ patience }}"}), nodes)
-    assert nodes.calls == []
-
-
-def real_cluster(inventory: Inventory, connections: Any = None, no_actions: Any = None) -> RealDeployCluster:
-    """The real class, with connections that are fake or unused."""
-    return RealDeployCluster(inventory, connections, no_actions, inventory.checked_application())
-
-
-def test_migration_timeout_comes_from_the_inventory(
-    inventory: Inventory, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    timeouts: dict[str, float] = {}
-
-    def call(_actions: Any, _host: Host, arguments: str, seconds: float) -> str:
-        timeouts[arguments.split()[0]] = seconds
-        return ""
-
-    monkeypatch.setattr("bulkhead.operations.tiers.application.cluster.call", call)
-    slow = with_variables(inventory, release_migrate_deadline_seconds=7200)
-    cluster = real_cluster(slow)
-    cluster.migrate("app1", ID)
-    assert timeouts["migrate"] > 7200
-
-
-def test_statistics_are_cached_until_the_next_mark(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    reads: list[str] = []
-    monkeypatch.setattr(drain, "SHARED_SECONDS", 1000)
-    monkeypatch.setattr(drain, "ask_balancers", lambda *_: (reads.append("again"), ({}, {}))[1])
-    connections = SimpleNamespace(map_hosts=lambda hosts, _act: dict.fromkeys(host.name for host in hosts))
-    inventory = cluster_fakes.inventory(application=APPLICATION)
-    cluster = real_cluster(inventory, connections)
-    for _ in range(3):
-        cluster.balancers()
-    assert len(reads) == 1
-    cluster.mark("drain", "app1", cluster.pools)
-    cluster.balancers()
-    assert len(reads) == 2
-
-
-def test_resume_takes_no_release(inventory: Inventory) -> None:
-    with pytest.raises(SettingsError, match="--resume continues"):
-        run(inventory, Nodes(app1=OLD, app2=OLD), resume=True, release=ID)
-
-
-def test_dry_run_needs_no_confirmation_and_changes_nothing(inventory: Inventory, tmp_path: Path) -> None:
-    nodes = Nodes(app1=None, app2=OLD)
-    output = run(inventory, nodes, yes=False, dry_run=True)
-    assert nodes.calls == []
-    assert any("current: no release on app1" in line for line in output)
-    assert "    new: m/migrations/0002.py" in output
-    assert not (tmp_path / "operations.jsonl").exists()
-
-
-def test_json_output_has_one_object_per_line(inventory: Inventory) -> None:
-    output = run(inventory, Nodes(app1=OLD, app2=OLD), as_json=True)
-    assert len([json.loads(line) for line in output]) == len(output) > 5
-
-
-def test_confirmation_without_a_terminal_suggests_yes(
-    inventory: Inventory, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("sys.stdin.isatty", lambda: False)
-    nodes = Nodes(app1=OLD, app2=OLD)
-    with pytest.raises(RefusedError, match="--yes"):
-        run(inventory, nodes, yes=False)
-    assert nodes.calls == []
-
-
-def test_a_failing_migration_switches_nothing(inventory: Inventory, tmp_path: Path) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    nodes.fails["app1 migrate"] = "no such column"
-    with pytest.raises(FailedError) as failure:
-        run(inventory, nodes)
-    assert "app1" in str(failure.value)
-    assert "no such column" in str(failure.value)
-    assert nodes.current == {"app1": OLD, "app2": OLD}
-    assert ledger(tmp_path)[-1]["result"] == "FailedError"
-
-
-def test_failed_switch_rolls_back_the_other_hosts(inventory: Inventory) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    nodes.fails["app2 switch"] = "not ready within 60 s"
-    with pytest.raises(FailedError, match="its rollback also failed"):
-        run(inventory, nodes)
-    nodes = Nodes(app1=OLD, app2=OLD)
-    nodes.once["app2 switch"] = "not ready within 60 s"
-    with pytest.raises(RolledBackError) as failure:
-        run(inventory, nodes)
-    assert "app2: `release switch` failed: not ready within 60 s" in str(failure.value)
-    assert "Applied one." in str(failure.value)
-    assert nodes.current == {"app1": OLD, "app2": OLD}
-
-
-def test_failed_uploads_are_all_reported_and_nothing_is_switched(inventory: Inventory) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    nodes.fails["app1 receive"] = nodes.fails["app2 receive"] = "no space left"
-    with pytest.raises(FailedError) as failure:
-        run(inventory, nodes)
-    assert "app1" in str(failure.value)
-    assert "app2" in str(failure.value)
-    assert not [call for call in nodes.calls if "switch" in call or "migrate" in call]
-
-
-def test_inventory_without_application_servers_is_refused(inventory: Inventory) -> None:
-    with pytest.raises(RefusedError, match="app_servers"):
-        run(replace(inventory, groups={"all": ("app1",)}), Nodes())
-
-
-def with_worker(inventory: Inventory) -> Inventory:
-    """app1 has the pools, app2 the queue and the scheduler."""
-    application = {**APPLICATION, "celery": "shop:app", "beat": ["beat"], "queues": {"slow": QUEUE}}
-    return replace(
-        inventory,
-        groups={**inventory.groups, "app_servers": ("app1",), "workers": ("app2",)},
-        application=application,
-    )
-
-
-def test_workers_switch_before_servers_and_schedulers_last(
-    inventory: Inventory,
-) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    run(with_worker(inventory), nodes)
-    switches = [call for call in nodes.calls if "switch" in call]
-    assert switches == ["app2 switch", "app1 switch", "app2 switch"]
+def test_dry_run_shows_new_migrations_and_changes_nothing(cluster):
+    cluster.hosts["host1"].releases.add(NEW)
+    cluster.succeeds("deploy", yes=False, dry_run=True)
+    assert "    new: shop/migrations/0002_more.py" in cluster.output
+    assert cluster.calls == [*on("list"), "host1 check"]
 
 
 @pytest.mark.parametrize(
-    "pool",
+    ("command", "code"),
     [
-        {"running": {}, "enabled": [ID]},
-        {"running": {ID: "activating/auto-restart"}, "enabled": [ID]},
-        {"running": {ID: "active/running", OLD: "active/running"}, "enabled": [ID]},
-        {"running": {ID: "active/running"}, "enabled": [OLD]},
+        (f"deploy {NEW} --resume", 2),
+        ("deploy --skip host1,host2,host3", 2),
+        ("rollback", 3),
+        (f"rollback {FIX}", 3),
     ],
-    ids=["stopped", "restarting", "interrupted", "not at boot"],
 )
-def test_host_is_inconsistent_unless_it_runs_and_enables_one_release(
-    inventory: Inventory, pool: dict[str, Any]
-) -> None:
-    application = inventory.checked_application()
-    listing = Nodes(app1=ID).listing("app1")
-    assert facts.node_of("app1", listing, application, True, False).consistent
-    assert not facts.node_of("app1", listing | {"pools": {"web": pool}}, application, True, False).consistent
+def test_impossible_request_changes_nothing(cluster, command, code):
+    cluster.fails(command, code)
+    assert set(cluster.calls) <= set(on("list"))
 
 
-def test_worker_is_consistent_when_its_queues_and_scheduler_run(inventory: Inventory) -> None:
-    application = with_worker(inventory).checked_application()
-    runs = {"running": {ID: "active/running"}, "enabled": [ID]}
-    base = Nodes(app2=ID).listing("app2") | {"pools": {}, "queues": {"slow": runs}}
-    for beat, consistent in (({"beat": runs}, True), ({}, False), ({"beat": {**runs, "running": {}}}, False)):
-        worker = facts.node_of("app2", base | {"beat": beat}, application, False, True)
-        assert worker.consistent is consistent
-        assert worker.has_beat
-        assert not worker.has_pools
+def test_json_output_has_one_object_per_line(cluster):
+    cluster.succeeds("deploy", as_json=True)
+    assert {json.loads(line)["event"] for line in cluster.output} == {"line", "step", "node"}
 
 
-def test_drained_worker_is_consistent_when_nothing_runs(inventory: Inventory) -> None:
-    application = with_worker(inventory).checked_application()
+def test_rejected_settings_stop_a_deploy_before_the_migrations(cluster, monkeypatch):
+    def refuse(*_):
+        raise RefusedError("DEBUG is on")
 
-    def drained_worker(running: dict[str, str]) -> Any:
-        service = {"running": running, "enabled": [ID]}
-        listing = Nodes(app2=ID).listing("app2") | {
-            "pools": {},
-            "queues": {"slow": service},
-            "beat": {"beat": service},
-            "drained": {"by": "ann@desk", "at": "today"},
-        }
-        return facts.node_of("app2", listing, application, False, True)
-
-    assert drained_worker({}).consistent
-    assert drained_worker({}).workers_drained
-    # Something still runs there: the switch stops it.
-    assert not drained_worker({ID: "active/running"}).consistent
+    monkeypatch.setattr(RealDeployCluster, "check", refuse)
+    cluster.fails("deploy", 3)
+    assert cluster.steps() == []
 
 
-def test_broken_page_rolls_all_hosts_back(inventory: Inventory, monkeypatch: pytest.MonkeyPatch) -> None:
-    nodes = Nodes(app1=OLD, app2=OLD)
-    monkeypatch.setattr(subject.visit.Visit, "after", lambda *_: ["/login/ returns 500"])
-    with pytest.raises(RolledBackError, match="/login/ returns 500"):
-        run(inventory, nodes)
-    assert nodes.current == {"app1": OLD, "app2": OLD}
+@pytest.mark.parametrize("call", ["host2 configure", "host1 migrate"])
+def test_failure_before_the_start_switches_nothing(cluster, call):
+    cluster.refused = {call}
+    assert "no space left" in cluster.fails("deploy", 4).message
+    assert not any("start" in call for call in cluster.calls)
+    assert not cluster.status_hint()
+
+
+# --- a bad release ------------------------------------------------------------------------------------------
+
+
+def test_rejected_canary_rolls_back_requests_first_and_starts_nothing(cluster):
+    cluster.worse = {("host1", NEW)}
+    error = cluster.fails("deploy", 7)
+    assert cluster.steps()[-5:] == ["verdict host1", "host1 revert pools", *on("revert")]
+    assert cluster.runs_only(OLD)
+    assert error.message.endswith("No request failed.")
+    assert any("shop.0002_more" in line for line in cluster.output[-3:])
+    assert not cluster.status_hint()
+
+
+@each_layout
+@pytest.mark.parametrize("step", ["start", "flip pools", "flip workers"])
+def test_failed_step_rolls_all_hosts_back(new_cluster, layout, step):
+    cluster = new_cluster(**layout)
+    cluster.refused = {*on(step, "host2", "host4"), "host2 start pools" * (step == "start")}
+    assert "no space left" in cluster.fails("deploy", 7).message
+    assert cluster.runs_only(OLD)
+
+
+def test_broken_page_rolls_all_hosts_back(cluster):
+    cluster.broken = {NEW}
+    assert "/login/" in cluster.fails("deploy", 7).message
+    assert cluster.runs_only(OLD)
+
+
+def test_failed_watch_rolls_back(cluster):
+    def fail():
+        raise FailedError("No load balancer responds.")
+
+    cluster.on["verdict host1"] = fail
+    cluster.fails("deploy", 7)
+    assert cluster.runs_only(OLD)
+
+
+def test_host_that_cannot_roll_back_is_reported(cluster):
+    cluster.worse, cluster.refused = {("host1", NEW)}, {"host1 revert pools"}
+    assert "host1 could not roll back" in cluster.fails("deploy", 4).message
+    cluster.fails("deploy --resume", 3)
+    assert_advice_works(cluster, cluster.status_hint(), 0)
+
+
+def test_failing_release_in_service_is_an_error(cluster):
+    cluster.failing, cluster.worse = {OLD, NEW}, {("host1", NEW)}
+    assert "9 of 9" in cluster.fails("deploy", 4).message  # the restored one
+    cluster.worse = set()
+    assert isinstance(cluster.fails("deploy", 4), PartialError)
+    cluster.fails("deploy", 4)  # not "nothing to do"
+    cluster.fails("rollback", 4)
+    assert cluster.runs_only(OLD)
+
+
+def test_failed_first_release_is_not_reported_as_rolled_back(new_cluster):
+    cluster = new_cluster(release=None)
+    cluster.broken = {NEW}
+    for _ in range(2):
+        assert commands(cluster.fails("deploy", 4).hint) == ["bulkhead deploy"]
+    cluster.broken = set()
+    assert_advice_works(cluster, "bulkhead deploy --resume", 0)
+
+
+@pytest.mark.parametrize("behind", [None, OLD], ids=["new", "missed a deploy"])
+def test_host_without_the_live_release_is_no_canary_and_follows_a_rollback(cluster, behind):
+    host = cluster.hosts["host1"]
+    host.current = host.consumer = None
+    host.releases, host.behind = set(), behind
+    cluster.broken = {NEW}
+    cluster.on["verify"] = lambda: cluster.output.append(host.rollout["fallback"])
+    cluster.fails("deploy", 7)
+    assert "verdict host2" in cluster.calls
+    assert OLD in cluster.output  # without the controller, it would not complete the switch
+    cluster.wait()
+    assert cluster.runs_only(OLD)
+
+
+def test_max_failed_counts_over_all_batches(cluster):
+    cluster.worse = {("host1", NEW), ("host3", NEW)}
+    cluster.fails("deploy --max-failed 1", 7)
+    error = cluster.fails("deploy --max-failed 2", 4)
+    assert [host.current for host in cluster.hosts.values()] == [OLD, NEW, OLD]
+    cluster.worse = set()
+    assert_advice_works(cluster, error.hint, 0)
+    assert not any("migrate" in call for call in cluster.calls)
+
+
+def test_release_that_no_host_takes_is_not_live(cluster):
+    cluster.succeeds("deploy")
+    cluster.refused, cluster.work_tree = set(on("start")), FIX
+    cluster.fails("deploy --max-failed 3", 7)
+    assert not isinstance(cluster.fails("rollback", 4), PartialError)
+    assert cluster.runs_only(NEW)
+
+
+@pytest.mark.parametrize("index", [0, 1])
+def test_held_deploy_stays_until_the_operator_decides(cluster, index):
+    cluster.worse = {("host2", NEW)}
+    error = cluster.fails("deploy --batches 1,2 --on-failure hold", 8)
+    cluster.wait()
+    assert [host.current for host in cluster.hosts.values()] == [NEW, NEW, OLD]
+    cluster.worse = set()
+    assert_advice_works(cluster, error.hint, index)
+
+
+def test_hold_reverts_a_host_that_could_not_switch(cluster):
+    cluster.refused = {"host2 flip pools"}
+    cluster.fails("deploy --on-failure hold", 8)
+    assert [host.consumer for host in cluster.hosts.values()] == [NEW, OLD, NEW]
+
+
+def test_failed_after_command_keeps_the_release_and_is_retried_once(new_cluster):
+    cluster = new_cluster(after=["warm"])
+    cluster.refused = {"host1 after"}
+    error = cluster.fails("deploy", 4)
+    assert cluster.runs_only(NEW)
+    cluster.refused = set()
+    assert_advice_works(cluster, error.hint, 0)
+    assert (cluster.steps(), cluster.calls[-1]) == ([], "host1 after")
+    cluster.succeeds("deploy")
+    assert "host1 after" not in cluster.calls
+
+
+# --- interruptions ------------------------------------------------------------------------------------------
+
+
+@each_layout
+@pytest.mark.parametrize(
+    ("leases_expire", "index"), [(True, 1), (False, 0), (False, 1)], ids=["late resume", "rollback", "resume"]
+)
+def test_controller_killed_at_any_call(new_cluster, layout, leases_expire, index):
+    for cluster, _ in at_each_call(partial(new_cluster, **layout), "deploy", Cluster.kill):
+        finished = sum(call.endswith("finish") for call in cluster.calls)
+        if leases_expire:
+            cluster.wait()
+            assert not any(host.rollout for host in cluster.hosts.values())
+            # The hosts get `finish` at the same time; only this model calls them in turn.
+            assert finished or cluster.runs_only(OLD)
+        if cluster.status_hint():
+            assert_advice_works(cluster, cluster.status_hint(), index)
+        else:
+            assert cluster.runs_only(OLD)
+
+
+@each_layout
+def test_controller_killed_at_any_call_of_a_rollback(new_cluster, layout):
+    for cluster, _ in at_each_call(partial(new_cluster, **layout), "rollback", Cluster.kill, after="deploy"):
+        cluster.wait()
+        assert_advice_works(cluster, cluster.status_hint() or "bulkhead rollback", 0)
+
+
+def test_controller_killed_at_any_call_of_a_first_deploy(new_cluster):
+    for cluster, _ in at_each_call(partial(new_cluster, release=None), "deploy", Cluster.kill):
+        cluster.wait()
+        assert_advice_works(cluster, cluster.status_hint() or "bulkhead deploy", 0)
+
+
+def test_controller_killed_during_the_automatic_rollback(cluster):
+    cluster.worse, cluster.on["host2 revert"] = {("host1", NEW)}, cluster.kill
+    cluster.bulkhead("deploy")
+    assert commands(cluster.fails("deploy --resume", 3).hint) == [cluster.status_hint()]
+    assert_advice_works(cluster, cluster.status_hint(), 0)
+
+
+@pytest.mark.parametrize(
+    ("layout", "host", "command"),
+    [
+        ({}, "host1", "deploy"),
+        ({}, "host1", "deploy --on-failure hold"),
+        ({}, "host3", "deploy --max-failed 1"),
+        ({}, "host1", "rollback"),
+        (SEPARATE, "host3", "deploy"),
+    ],
+)
+def test_advice_works_while_a_host_that_died_at_any_call_stays_dead(new_cluster, layout, host, command):
+    after = "deploy" if command == "rollback" else ""
+    runs = at_each_call(partial(new_cluster, **layout), command, lambda c: c.dead.add(host), after=after)
+    for cluster, error in runs:
+        expected = OLD if after else NEW
+        if error and error.exit_code == 3:
+            assert f"--skip {host}" in error.hint
+            cluster.succeeds(f"{command} --skip {host}")
+        elif error:
+            assert error.exit_code == 8 or len(cluster.serving()) == 1
+            assert_advice_works(cluster, error.hint, 0)
+        cluster.dead.clear()
+        cluster.wait()
+        assert cluster.runs_only(expected)
+
+
+def test_host_that_died_as_the_canary_returns_with_the_old_release(cluster):
+    cluster.on["verdict host1"] = lambda: cluster.dead.add("host1")
+    assert "could not roll back" not in cluster.fails("deploy", 7).message
+    cluster.dead.clear()
+    cluster.hosts["host1"].has_lease = False  # it has rebooted
+    cluster.wait()
+    assert cluster.runs_only(OLD)
+
+
+@pytest.mark.parametrize(("layout", "index"), [({}, 0), (SEPARATE, 1)], ids=["resume", "rollback"])
+def test_ctrl_c_at_any_call_leaves_one_release(new_cluster, layout, index):
+    def press(cluster):
+        getattr(cluster, "interrupt", lambda: None)()
+
+    for cluster, error in at_each_call(partial(new_cluster, **layout), "deploy", press):
+        assert cluster.runs_only(OLD if error else NEW)
+        if error:
+            assert error.exit_code == 130
+            assert_advice_works(cluster, error.hint, index)
+
+
+def test_ctrl_c_does_not_stop_a_rollback_that_has_started(cluster):
+    cluster.succeeds("deploy")
+    cluster.on["host1 start"] = lambda: cluster.interrupt()
+    cluster.succeeds("rollback")
+    assert cluster.runs_only(OLD)
+
+
+def test_no_host_is_called_after_the_lock_is_lost(cluster):
+    def lose():
+        raise LostError("The lock was lost.")
+
+    cluster.on["verdict host1"] = lose
+    assert isinstance(cluster.fails("deploy", 4), LostError)
+    assert cluster.calls[-1] == "host1 flip pools"
+
+
+def test_failed_fix_returns_to_the_release_before_an_unfinished_deploy(cluster):
+    cluster.on["host2 finish"] = cluster.kill
+    cluster.bulkhead("deploy")
+    cluster.work_tree, cluster.refused = FIX, {"host3 start"}
+    cluster.fails("deploy", 7)
+    assert cluster.runs_only(OLD)
+
+
+def test_failed_resume_also_rolls_back_the_hosts_of_the_first_run(cluster):
+    cluster.on["host2 finish"] = cluster.kill
+    cluster.bulkhead("deploy")
+    cluster.broken = {NEW}
+    cluster.fails("deploy --resume", 7)
+    assert sorted(cluster.steps()[-6:-3]) == on("revert pools")
+    assert cluster.runs_only(OLD)
+
+
+# --- a change of settings -----------------------------------------------------------------------------------
+
+
+def greetings(cluster):
+    return ["GREETING" in " ".join(host.settings) for host in cluster.hosts.values()]
+
+
+def test_new_settings_restart_the_live_release(cluster):
+    cluster.succeeds("settings.apply", values=GREETING)
+    assert cluster.runs_only(OLD)
+    assert all(greetings(cluster))
+    assert not {"receive", "migrate"} & {call.split()[1] for call in cluster.calls if " " in call}
+
+
+def test_bad_settings_do_not_return_to_an_earlier_release(new_cluster):
+    cluster = new_cluster(after=["warm"])
+    cluster.refused = {"host1 after"}
+    cluster.fails("deploy", 4)  # so the deploy stays open
+    cluster.worse = {("host1", NEW)}
+    assert commands(cluster.fails("settings.apply", 7, values=GREETING).hint) == ["bulkhead settings.apply"]
+    assert cluster.runs_only(NEW)
+    assert not any(greetings(cluster))
+
+
+def test_advice_after_an_interrupted_change_of_settings_ships_no_code(new_cluster):
+    for cluster, _ in at_each_call(new_cluster, "settings.apply", Cluster.kill, values=GREETING):
+        for command in commands(cluster.status_hint()):
+            cluster.succeeds(command)
+        assert cluster.runs_only(OLD)
+        assert not any(greetings(cluster))
+        assert not cluster.status_hint()

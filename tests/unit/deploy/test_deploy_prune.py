@@ -6,9 +6,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from rollout_fakes import NEW, OLD, POOLS, TARGET, Played, nodes
+from rollout_fakes import NEW, OLD, TARGET, node
 
-from bulkhead.errors import LostError
 from bulkhead.operations.commands.deploy import prune
 from bulkhead.operations.commands.deploy.plan import DEPLOY, make_plan
 
@@ -61,19 +60,9 @@ def test_releases_in_use_by_any_environment_are_kept(tmp_path: Path) -> None:
     assert kept(tmp_path) == sorted([A, B, OLD, NEW])
 
 
-def test_failed_prune_is_reported_and_does_not_stop_other_hosts(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    cluster = Played(nodes(["app1", "app2"]))
-    plan = make_plan(DEPLOY, TARGET, cluster.nodes, POOLS, cluster.balancers())
-    cluster.fails["prune", "app1"] = "I/O error"
-    output: list[str] = []
-    prune.after(cluster, plan, 5, output.append)
-    assert output == ["Could not remove old releases: app1: I/O error", f"app2: removed {A}"]
-    lost = LostError("The environment's lock was lost.", hint="bulkhead status")
-    monkeypatch.setattr(cluster, "prune", lambda *_: {"app1": lost, "app2": ""})
-    with pytest.raises(LostError):
-        prune.after(cluster, plan, 5, output.append)
+def test_rollback_targets_of_all_hosts_are_spared() -> None:
+    hosts = {"app1": node("app1", OLD, previous=A), "app2": node("app2", B, previous=C)}
+    assert prune.spared(make_plan(DEPLOY, TARGET, hosts)) == sorted([NEW, OLD, A, B, C])
 
 
 def test_failed_prune_of_the_store_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,11 +2,12 @@
 
 import json
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from cluster_fakes import inventory as plain_inventory
-from rollout_fakes import POOLS, Played, nodes
+from rollout_fakes import APPLICATION, POOLS, Played, nodes
 
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Inventory
@@ -15,7 +16,6 @@ from bulkhead.operations.commands.drain import run, server
 from bulkhead.operations.commands.drain.request import DrainRequest, command_line
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.app_servers import drain as app_servers_drain
-from tests.unit.deploy.test_deploy import APPLICATION
 
 SHOP = inventories.from_data(
     {
@@ -203,3 +203,32 @@ def test_unknown_pool_is_named() -> None:
     assert run.chosen(POOLS, "web") == list(POOLS)
     with pytest.raises(SettingsError, match="no pool 'ssh'"):
         run.chosen(POOLS, "ssh")
+
+
+BUSY = (
+    "0 0 [::ffff:192.0.2.1]:8001 [::ffff:192.0.2.9]:4000\n\t bbr rto:204 lastsnd:4 lastrcv:9000 lastack:4\n"
+)
+IDLE = "0 0 192.0.2.1:8001 192.0.2.9:4001\n\t cubic lastsnd:9000 lastrcv:9004 lastack:9000\n"
+JUST_NOW = "0 0 192.0.2.1:8001 192.0.2.9:4002\n\t cubic lastrcv:9000\n"
+
+
+@pytest.mark.parametrize(
+    ("output", "count"),
+    [("", 0), (IDLE, 0), (BUSY, 1), (JUST_NOW, 1), (IDLE + BUSY + JUST_NOW, 2), ("0 0 a b\n", 1)],
+)
+def test_idle_keep_alive_connections_are_not_sessions(output: str, count: int) -> None:
+    assert app_servers_drain.active_sockets(output) == count
+
+
+def test_statistics_are_cached_until_the_next_mark(monkeypatch: pytest.MonkeyPatch) -> None:
+    reads: list[str] = []
+    monkeypatch.setattr(app_servers_drain, "SHARED_SECONDS", 1000)
+    monkeypatch.setattr(app_servers_drain, "ask_balancers", lambda *_: (reads.append("again"), ({}, {}))[1])
+    connections: Any = SimpleNamespace(map_hosts=lambda hosts, _: dict.fromkeys(host.name for host in hosts))
+    cluster = app_servers_drain.RealPools(SHOP, connections, connections)
+    for _ in range(3):
+        cluster.balancers()
+    assert len(reads) == 1
+    cluster.mark("drain", "app1", cluster.pools)
+    cluster.balancers()
+    assert len(reads) == 2

@@ -4,16 +4,19 @@ import itertools
 
 from hypothesis import given
 from hypothesis import strategies as st
-from rollout_fakes import NEW, OLD, TARGET, balancers, node
+from rollout_fakes import NEW, OLD, TARGET, node
 
-from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, make_plan, sizes
-from bulkhead.operations.tiers.app_servers.pools import ServerPool
+from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, make_plan, parts_of, sizes
 
 PERCENTAGES = st.integers(1, 100).map("{}%".format)
 SPECS = st.lists(st.integers(1, 20).map(str) | PERCENTAGES, min_size=1, max_size=4).map(",".join)
-# The release of each server, and its state on the load balancers.
-SERVERS = st.lists(
-    st.tuples(st.sampled_from([OLD, NEW, None]), st.sampled_from(["up", "up", "down", "drained"])),
+# Each host's release, tiers, and whether it is drained.
+HOSTS = st.lists(
+    st.tuples(
+        st.sampled_from([OLD, NEW, None]),
+        st.sampled_from(["pools", "workers", "pools workers"]),
+        st.booleans(),
+    ),
     min_size=1,
     max_size=12,
 )
@@ -37,44 +40,32 @@ def test_batch_ends_at_each_percentage_rounded_up(total: int, percentages: list[
     assert set(boundaries) == {-(-total * percent // 100) for percent in [*percentages, 100]}
 
 
-@given(st.sampled_from([DEPLOY, ROLLBACK]), SERVERS, st.integers(0, 3), st.integers(0, 4), SPECS, PERCENTAGES)
-def test_plan_switches_each_outdated_host_once_and_keeps_min_healthy(
-    operation: str,
-    states: list[tuple[str | None, str]],
-    worker_count: int,
-    min_healthy: int,
-    spec: str,
-    at_once: str,
+@given(st.sampled_from([DEPLOY, ROLLBACK]), HOSTS, SPECS, PERCENTAGES)
+def test_waves_switch_each_outdated_part_once_and_in_order(
+    operation: str, states: list[tuple[str | None, str, bool]], spec: str, at_once: str
 ) -> None:
-    servers = {f"app{number}": state for number, state in enumerate(states)}
-    workers = [f"worker{number}" for number in range(worker_count)]
-    hosts = {name: node(name, release) for name, (release, _) in servers.items()}
-    hosts |= {name: node(name, has_pools=False) for name in workers}
-    up, down, drained = (
-        [name for name, (_, state) in servers.items() if state == kind] for kind in ("up", "down", "drained")
-    )
-    plan = make_plan(
-        operation,
-        TARGET,
-        hosts,
-        [ServerPool("web", 8001, min_healthy, 60, ("/",))],
-        balancers(list(servers), down=down, drained=drained),
-        batches=spec,
-        at_once=at_once,
-        held=frozenset((name, "web") for name in drained),
-    )
+    hosts = {
+        f"host{number}": node(
+            f"host{number}", release, has_pools="pools" in parts, has_queues="workers" in parts
+        )
+        for number, (release, parts, _) in enumerate(states)
+    }
+    drained = [name for name, (*_, is_drained) in zip(hosts, states, strict=True) if is_drained]
+    plan = make_plan(operation, TARGET, hosts, batches=spec, at_once=at_once, held=drained)
+    flips = [(batch.part, host) for wave in plan.waves for batch in wave for host in batch.hosts]
 
-    assert sorted(plan.hosts) == sorted(name for name, host in hosts.items() if host.current != NEW)
-    assert all(1 <= batch.at_once <= len(batch.hosts) for batch in plan.batches)
-
+    parts = {name: parts.split() for name, (_, parts, _) in zip(hosts, states, strict=True)}
+    assert sorted(flips) == sorted(
+        (part, name) for name in hosts if hosts[name].current != NEW for part in parts[name]
+    )
     # Workers get a release before the servers, and lose it after them.
-    outdated = [name for name in plan.hosts if name in servers]
-    assert list(plan.hosts) == (workers + outdated if operation == DEPLOY else outdated + workers)
+    assert flips == sorted(flips, key=lambda flip: flip[0], reverse=operation == DEPLOY)
     # A drained server gets no traffic, so it is a canary only if no other is left.
-    assert outdated == sorted(outdated, key=lambda name: name in drained)
+    servers = [host for part, host in flips if part == "pools"]
+    assert servers == sorted(servers, key=drained.__contains__)
 
-    if any(hosts[name].current for name in outdated):  # new hosts serve nobody, and switch all at once
-        for batch in (batch for batch in plan.batches if batch.pools):
-            assert batch.at_once <= max(1, len(servers) * int(at_once[:-1]) // 100)
-            draining = min(batch.at_once, len({*batch.hosts} & {*up} - plan.swapped))
-            assert not draining or len(up) - draining >= max(1, min_healthy)
+    if any(hosts[name].current for name in plan.hosts):  # new hosts serve nobody, and switch all at once
+        for wave, part in itertools.product(plan.waves, ("pools", "workers")):
+            total = sum(part in own for own in parts.values())
+            together = sum(part in own for own in parts_of(wave).values())
+            assert together <= max(1, total * int(at_once[:-1]) // 100)
