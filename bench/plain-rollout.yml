@@ -1,31 +1,12 @@
 ---
-# The baseline for `fab deploy` in bench/deploy: the same rollout as an ordinary play. The host's release program
-# unpacks the archive, so that both methods start from the same state. The switch is: drain, stop, link, start, wait for
-# the port, enable.
+# The baseline for `fab deploy` in bench/deploy: a rolling restart as an ordinary play. The benchmark first stages the
+# release with Bulkhead's own transfer. The switch is: drain, stop, link, start, wait for the port, enable.
 #
 # bench/compare sets `peers`. The play then switches stock Gunicorn behind nginx and Traefik, with their own drain.
-- name: Send and unpack everywhere, migrate once
+- name: Migrate once
   hosts: app_servers:workers
   gather_facts: false
   tasks:
-    - name: Send the archive
-      ansible.builtin.copy:
-        src: "{{ rollout_archive }}"
-        dest: "/var/tmp/plain-{{ rollout_release }}.tar.zst"
-        owner: root
-        group: root
-        mode: "0600"
-
-    - name: Verify and unpack the archive
-      ansible.builtin.command:
-        argv:
-          - /usr/local/lib/bulkhead/release
-          - receive
-          - --id={{ rollout_release }}
-          - --sha256={{ rollout_sha256 }}
-          - --archive=/var/tmp/plain-{{ rollout_release }}.tar.zst
-        creates: "/srv/{{ application.name }}/releases/{{ rollout_release }}"
-
     - name: Migrate
       ansible.builtin.command:
         argv: [/usr/local/lib/bulkhead/release, migrate, "{{ rollout_release }}"]

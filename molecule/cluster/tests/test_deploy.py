@@ -222,15 +222,14 @@ def test_deploy_rollback_and_deploy_again_lose_nothing(
 PLACES = {
     "sending": r"\[\d+/\d+\].*: receive ",
     "migrating": r"\[\d+/\d+\].* migrate",
-    "a worker switches": r"{worker}: switching",
-    "a worker is switched": r"{worker}: ready",
-    "draining": r"{server}: draining",
-    "drained": r"{server}: drained",
+    "starting": r"{server}: starting",
+    "on standby": r"{server}: standby",
+    "the workers switch": r"{worker}: switching",
+    "the workers are switched": r"{worker}: workers switched",
     "switching": r"{server}: switching",
     "switched": r"{server}: switched",
-    "back": r"{server}: ready",
-    "the scheduler moves": r"\[\d+/\d+\].*switch the scheduler",
-    "proving": r"\[\d+/\d+\].*from outside",
+    "verifying": r"\[\d+/\d+\].*from outside",
+    "stopping": r"\[\d+/\d+\].*stop the old release",
 }
 
 
@@ -257,7 +256,7 @@ def test_deploy_resumes_after_being_killed_at_each_step(cluster: Cluster, load: 
 @pytest.mark.step(name="interruptions")
 @only_long
 @pytest.mark.usefixtures("requests_only")
-@pytest.mark.parametrize("place", shortened(PLACES, ("sending", "a worker switches", "drained"), only_soak))
+@pytest.mark.parametrize("place", shortened(PLACES, ("sending", "the workers switch", "switched"), only_soak))
 def test_killed_deploy_is_rolled_back(place: str, cluster: Cluster, load: Load) -> None:
     before, after = cluster.release(), cluster.other()
     if place == "sending":  # a release that no host has yet
@@ -322,14 +321,14 @@ def drained_on(cluster: Cluster, server: str, balancers: Sequence[str] = ()) -> 
 @only_long  # clusters with one server are small
 @pytest.mark.usefixtures("requests_only")
 def test_deploy_to_a_single_server_loses_no_request(cluster: Cluster, load: Load) -> None:
-    """The only active server is swapped in place. The others stay drained, as the operator left them."""
+    """The others stay drained, as the operator left them."""
     single, *others = cluster.servers
     after = cluster.other()
     for host in others:
         cluster.done("drain", host, "--yes")
     try:
         with load:
-            output = cluster.done("deploy", after, *NO_BAKE)
+            cluster.done("deploy", after, *NO_BAKE)
         for host in others:
             marks = drained_on(cluster, host)
             assert all(marks.values()), (
@@ -340,7 +339,6 @@ def test_deploy_to_a_single_server_loses_no_request(cluster: Cluster, load: Load
             cluster.done("undrain", host, "--yes")
     require_nothing_lost(load)
     assert (single, after) in load.releases, load.summary
-    assert not re.search(rf"{single}: drained", output), "draining the only server would cause downtime"
     for host in others:
         assert host not in {server for server, _ in load.releases}, f"{host} was drained by an operator"
     cluster.require_healthy(after)
@@ -351,7 +349,7 @@ def test_deploy_to_a_single_server_loses_no_request(cluster: Cluster, load: Load
 @pytest.mark.usefixtures("requests_only")
 def test_concurrent_deploy_is_refused_and_ctrl_c_cancels(cluster: Cluster, load: Load) -> None:
     before, after = cluster.release(), cluster.other()
-    with load, Running("deploy", after, *NO_BAKE) as first:
+    with load, Running("deploy", after, "--yes", "--bake", "300") as first:
         first.until(r"\[1/")
         second = cluster.fab("deploy", before, *NO_BAKE)
         assert second.returncode == REFUSED, second.stdout + second.stderr
@@ -372,9 +370,9 @@ def test_concurrent_deploy_is_refused_and_ctrl_c_cancels(cluster: Cluster, load:
 
 
 @contextmanager
-def deploying(cluster: Cluster, release: str, pattern: str) -> Iterator[Running]:
+def deploying(cluster: Cluster, release: str, pattern: str, *options: str) -> Iterator[Running]:
     """A deploy that has just printed `pattern`."""
-    with Running("deploy", release, *NO_BAKE) as running:
+    with Running("deploy", release, "--yes", *options) as running:
         running.until(pattern)
         yield running
 
@@ -385,16 +383,15 @@ def deploying(cluster: Cluster, release: str, pattern: str) -> Iterator[Running]
 def test_deploy_survives_load_balancer_reloads_restarts_and_a_crash(
     cluster: Cluster, load: Load, nodes: Nodes
 ) -> None:
-    """Reloads all load balancers while one server is drained. While the next server is drained, restarts all
-    but one and then kills that one. A whole server's switch separates a reload's losses from a restart's.
+    """Reloads all load balancers while the release starts. When the canary switches, restarts all but one
+    and then kills that one. The start separates a reload's losses from a restart's.
     """
     after = cluster.other()
     victim, *others = [host.name for host in cluster.inventory.hosts("load_balancers")]
-    drained = rf"({'|'.join(cluster.servers)}): drained"
-    with load, deploying(cluster, after, drained) as running:
+    with load, deploying(cluster, after, ": starting", "--bake", "0") as running:
         for balancer in (victim, *others):
             on_node(balancer, "sudo systemctl reload haproxy")
-        running.until(drained)
+        running.until(rf"({'|'.join(cluster.servers)}): switching")
         restarted = time.time()
         for balancer in others:
             on_node(balancer, "sudo systemctl restart haproxy")
@@ -407,13 +404,8 @@ def test_deploy_survives_load_balancer_reloads_restarts_and_a_crash(
         # none.
         require_during_fault(loss, restarted, killed)
     assert cluster.release() == after
-    start(nodes, victim)  # it must not bring back an old drain mark
-    for server in cluster.servers:
-        wait_until(
-            lambda server=server: not any(drained_on(cluster, server).values()),
-            WELL_SECONDS,
-            "no mark is left",
-        )
+    start(nodes, victim)
+    cluster.require_healthy(after)
 
 
 @pytest.mark.step(name="deploys")
@@ -444,25 +436,24 @@ def test_deploy_rolls_back_when_an_app_server_dies_during_a_batch(
     cluster: Cluster, load: Load, nodes: Nodes
 ) -> None:
     before, after = cluster.release(), cluster.other()
-    with load, deploying(cluster, after, rf"({'|'.join(cluster.servers)}): ready") as running:
-        finished = next(host for host in cluster.servers if f"{host}: ready" in running.summary)
-        victim = next(host for host in cluster.servers if host != finished)
-        running.until(rf"{victim}: switching")
+    with load, deploying(cluster, after, "Watching ", "--bake", "20") as running:
+        victim = next(host for host in cluster.servers if host not in running.lines[-1])
         killed = time.time()
         nodes.kill(victim)
         code = running.end()
     print(running.summary)
     assert code in (4, ROLLED_BACK), running.summary
-    assert f"NOT SERVING {victim}" in running.summary, "the final message must name the host"
+    assert f"--skip {victim}" in running.summary
     for loss in load.losses:
         require_during_fault(loss, killed)
     others = cluster.nodes - {victim}
     running_releases = cluster.runs()
     assert {host: running_releases.get(host) for host in others} == dict.fromkeys(others, before)
     start(nodes, victim)
-    wait_until(
-        lambda: cluster.fab("deploy", before, *NO_BAKE).returncode == 0, WELL_SECONDS, "one release again"
-    )
+    if code != ROLLED_BACK:
+        cluster.done("rollback", "--yes", "--skip", victim)
+    wait_until(lambda: cluster.runs().get(victim) == before, WELL_SECONDS, "it has caught up")
+    cluster.require_healthy(before)
 
 
 # --- bad releases -------------------------------------------------------------------------------------------

@@ -59,7 +59,7 @@ def test_a_rollback_restores_the_settings_and_keeps_the_secrets(
 ) -> None:
     names = ("GREETING", "ADDED", "TOKEN", "DB")
     first = described(cluster, "first", "token one", GREETING="hello")
-    assert hints(cluster, first) == ["bulkhead deploy"]
+    assert hints(cluster, first) == ["bulkhead settings.apply"]
     with cluster.load() as seen:
         run(cluster, first)  # the same release
         assert values(cluster, *names) == ["hello", "(not set)", "token one", "example"]
