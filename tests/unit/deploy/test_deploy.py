@@ -10,7 +10,7 @@ from rollout_fakes import NEW, OLD
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import FailedError, LostError, PartialError, RefusedError
 from bulkhead.operations.commands.deploy import rollout
-from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.cluster import DeployCluster
 from tests.unit.deploy.simulated_hosts import FIX, THREE, Cluster, commands
 
 GREETING = {"GREETING": "hello"}
@@ -112,7 +112,7 @@ def test_drained_server_switches_last_and_is_not_judged(cluster):
 def test_leases_are_renewed_during_the_watch(cluster, monkeypatch):
     monkeypatch.setattr(rollout, "RENEW_SECONDS", 0.01)
     renewed = []
-    monkeypatch.setattr(RealDeployCluster, "lease", lambda _, *call: renewed.append(call))
+    monkeypatch.setattr(DeployCluster, "lease", lambda _, *call: renewed.append(call))
     expected = (list(THREE), "renew")
     cluster.on["verdict host1"] = lambda: poll_until(
         lambda: expected in renewed, seconds=30, poll_seconds=0.01
@@ -161,7 +161,7 @@ def test_rejected_settings_stop_a_deploy_before_the_migrations(cluster, monkeypa
     def refuse(*_):
         raise RefusedError("DEBUG is on")
 
-    monkeypatch.setattr(RealDeployCluster, "check", refuse)
+    monkeypatch.setattr(DeployCluster, "check", refuse)
     cluster.fails("deploy", 3)
     assert cluster.steps() == []
 

@@ -14,7 +14,7 @@ from bulkhead.operations.commands.deploy.judge.verdict import Bounds
 from bulkhead.operations.commands.deploy.plan import DEPLOY, make_plan, sizes
 from bulkhead.operations.commands.deploy.settings import settings_of
 from bulkhead.operations.tiers.app_servers import pools as app_servers_pools
-from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.cluster import DeployCluster
 from bulkhead.operations.tiers.application.facts import DeployFacts, node_of, require_hosts, require_sound
 from tests.unit.deploy.simulated_hosts import Host
 
@@ -113,13 +113,13 @@ def test_host_is_consistent_if_it_runs_and_enables_one_release(
 def test_invalid_deadline_is_reported_before_any_change(name: str) -> None:
     invalid = inventory(application=APPLICATION, **{name: "{{ patience }}"})
     with pytest.raises(SettingsError, match=name):
-        RealDeployCluster(invalid, None, None, invalid.checked_application())
+        DeployCluster(invalid, None, None, invalid.checked_application())
 
 
 def test_migration_timeout_comes_from_the_inventory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("bulkhead.operations.tiers.application.cluster.call", lambda *call: call[3])
     slow = inventory(application=APPLICATION, release_migrate_deadline_seconds=7200)
-    assert RealDeployCluster(slow, None, None, slow.checked_application()).migrate("app1", NEW) > 7200
+    assert DeployCluster(slow, None, None, slow.checked_application()).migrate("app1", NEW) > 7200
 
 
 # --- refusals -----------------------------------------------------------------------------------------------

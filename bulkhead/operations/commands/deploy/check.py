@@ -13,7 +13,7 @@ from bulkhead.operations.commands.deploy import environment
 from bulkhead.operations.releases.build.run import find_or_build
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.application import checks, facts
-from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.cluster import DeployCluster
 from bulkhead.terminal.text import plural
 
 
@@ -29,7 +29,7 @@ def operate(
     settings = environment.of_hosts(inventory, [host], only_secrets=False)
     with operation.locked(connections) as actions:
         release = find_or_build(inventory, connections, say)
-        cluster = RealDeployCluster(inventory, connections, actions, application, release, settings)
+        cluster = DeployCluster(inventory, connections, actions, application, release, settings)
         if release.id not in node.sha256 and isinstance(
             error := cluster.send([host.name], say)[host.name], Error
         ):

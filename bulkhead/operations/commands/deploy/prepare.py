@@ -28,7 +28,7 @@ from bulkhead.operations.commands.deploy.target import choose
 from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.store.local import manifest_of
 from bulkhead.operations.tiers.application import facts
-from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.cluster import DeployCluster
 from bulkhead.operations.tiers.application.hosts import AppNode
 
 NO_LIMIT = 10**6
@@ -40,7 +40,7 @@ class Preparation:
     application: Application
     request: DeployRequest  # with --resume, that of the interrupted operation
     skipped: Sequence[str]  # with --skip, of any tier
-    cluster: RealDeployCluster
+    cluster: DeployCluster
     facts: facts.DeployFacts
     plan: DeployPlan
     settings: Settings
@@ -175,7 +175,7 @@ def prepare(
         application=application,
         request=request,
         skipped=skipped,
-        cluster=RealDeployCluster(inventory, connections, actions, application, release, sent, known),
+        cluster=DeployCluster(inventory, connections, actions, application, release, sent, known),
         facts=cluster_facts,
         plan=replace(plan, command_line=inventory.command_line, keeps_release=request.keeps_release),
         settings=settings,

@@ -28,7 +28,7 @@ from bulkhead.operations.commands.deploy.progress import OUTPUT_CHARACTERS, Prog
 from bulkhead.operations.commands.deploy.settings import Settings
 from bulkhead.operations.releases import migrations
 from bulkhead.operations.skeleton.stop import StoppedError
-from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.cluster import DeployCluster
 
 RENEW_SECONDS = LEASE_SECONDS / 4
 
@@ -41,7 +41,7 @@ class RejectedError(Exception):
 class Rollout:
     plan: DeployPlan
     settings: Settings
-    cluster: RealDeployCluster
+    cluster: DeployCluster
     judge: Judge
     progress: Progress
     stopping: threading.Event

@@ -20,7 +20,7 @@ from bulkhead.operations.releases.store.shared import fetch
 from bulkhead.operations.skeleton.membership import Peers
 from bulkhead.operations.skeleton.survey import Survey
 from bulkhead.operations.tiers.application import facts
-from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.cluster import DeployCluster
 from bulkhead.operations.tiers.application.hosts import Target
 from bulkhead.status.facts import probe_hosts
 
@@ -85,7 +85,7 @@ def install(peers: Peers, release: Release, name: str, inventory: Inventory | No
     """The host fails the load balancers' health checks until the release has started."""
     inventory = inventory or peers.inventory
     application = inventory.checked_application()
-    cluster = RealDeployCluster(inventory, peers.connections, peers.actions, application, release)
+    cluster = DeployCluster(inventory, peers.connections, peers.actions, application, release)
     listing = facts.listing(peers.connections, inventory.host(name))
     if not listing["releases"].get(release.id):
         answers_of(cluster.send([name]), doing=f"Sending {release.id}")

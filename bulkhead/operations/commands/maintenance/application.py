@@ -6,7 +6,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.errors import FailedError, RefusedError
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.application import facts
-from bulkhead.operations.tiers.application.cluster import RealDeployCluster
+from bulkhead.operations.tiers.application.cluster import DeployCluster
 from bulkhead.operations.tiers.application.probes import ServerProbes
 from bulkhead.terminal.screen import Steps
 from bulkhead.terminal.text import plural
@@ -25,7 +25,7 @@ def restart(operation: Operation, connections: Connections) -> None:
             operation.say(f"Left out {name}: {state.lost.get(name, 'it does not run the live release.')}")
         if not operation.confirm("Restart?"):
             return
-        cluster, steps = RealDeployCluster(inventory, connections, actions, application), Steps(len(nodes))
+        cluster, steps = DeployCluster(inventory, connections, actions, application), Steps(len(nodes))
         probes = ServerProbes(inventory, connections, application)
         with operation.record(hosts=list(nodes)):
             for name, node in nodes.items():

@@ -36,7 +36,7 @@ CHECK_SECONDS = 180  # more than the program's own limit
 Results = Mapping[str, str | Error]  # each host's output
 
 
-class RealDeployCluster(RealPools):
+class DeployCluster(RealPools):
     def __init__(
         self,
         inventory: Inventory,
