@@ -139,17 +139,17 @@ def prepare(
 ) -> Preparation:
     """Builds the release if necessary. Raises an Error if the operation cannot start."""
     application, skipped = inventory.checked_application(), left_out.parse(inventory, request.skip)
+    host_settings = _host_settings(inventory, application, request, say)
+    inventory = left_out.without(inventory, skipped)
     with ThreadPoolExecutor(1) as background:
-        evaluated = background.submit(_host_settings, inventory, application, request, say)
-        inventory = left_out.without(inventory, skipped)
+        ledger = background.submit(history.past_operations, inventory, connections)
         cluster_facts = facts.settled(inventory, connections, application)
-        operations = history.past_operations(inventory, connections)
+    operations = ledger.result()
     last, known = history.left_by(operations), KnownWarnings(operations, inventory.command_line)
     request = _continuing(request, last, inventory.command_line)
     settings = _deploy_settings(inventory, request, cluster_facts)
     facts.require_hosts(cluster_facts, settings.max_failed, skipped)  # before a build, which takes minutes
 
-    host_settings = evaluated.result()
     sent = {host: _to_send(host_settings[host], request) for host in cluster_facts.nodes}
     nodes = {host: _with_changes(node.settled(), sent[host]) for host, node in cluster_facts.nodes.items()}
     target, release = choose(inventory, connections, request, nodes, operations, known, say)
