@@ -312,3 +312,12 @@ def test_rollback_reports_whether_the_restored_release_fails(site_with, failing,
     site.fails = lambda _host, release: release == failing and sometimes()
     assert site.deploy(operation="rollback", target=OLD) == []
     assert bool(site.still_failing) == is_reported
+
+
+def test_summary_does_not_hide_that_the_new_release_gives_404(site_with):
+    site = site_with(4)
+    judge = site.judge()
+    site.roll_out(judge)
+    site.requests += [[site.requests[-1][0], site.pool, "app1", 404, 5, "--"]] * 50
+    judge.still_failing()
+    assert judge.summary().endswith(", and 50 of them got 404.")

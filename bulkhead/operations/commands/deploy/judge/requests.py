@@ -85,14 +85,13 @@ class RequestLog:
             rates = {pool: max(rate, counts[pool] / seconds) for pool, rate in rates.items()}
         return {pool: rate if rate > IDLE_REQUESTS_PER_SECOND else 0.0 for pool, rate in rates.items()}
 
+    def _is_new(self, request: Request) -> bool:
+        since, until = self._periods.get(request.server, (0, 0))
+        return since < request.at and request.started <= until
+
     def _count(self, requests: Sequence[Request]) -> Counter[tuple[bool, bool]]:
         """By whether they reached the new release, and whether they failed."""
-
-        def is_new(request: Request) -> bool:
-            since, until = self._periods.get(request.server, (0, 0))
-            return since < request.at and request.started <= until
-
-        return Counter((is_new(r), r.failed) for r in requests if r.at > self._counted_from)
+        return Counter((self._is_new(r), r.failed) for r in requests if r.at > self._counted_from)
 
     def failures(self) -> int:
         """Returns the number of failed requests since the command started, on any release."""
@@ -105,12 +104,17 @@ class RequestLog:
         line = (
             f"{plural(reached, 'request')} reached {release}" if reached else f"No requests reached {release}"
         )
+        # A 404 is no failure, but this many would make "none failed" a lie.
+        not_found = sum(request.status == 404 and self._is_new(request) for request in self.requests)
+        has_many_404s = 4 * not_found > reached
+        if has_many_404s:
+            line += f", and {not_found} of them got 404"
         if failures:
             line += (
                 f". {plural(failures, 'request')} failed since the command started, "
                 f"{counts[True, True] or 'none'} of them on {release}"
             )
-        elif reached:
+        elif reached and not has_many_404s:
             line += "; none failed"
         silent = self._traffic.silent
         return f"{line}. The log of {', '.join(silent)} is missing." if silent else f"{line}."
