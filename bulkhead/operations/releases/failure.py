@@ -12,7 +12,7 @@ from bulkhead.config.inventory import Host, store_of
 from bulkhead.config.private_file import replace_private
 from bulkhead.errors import HostError, escaped
 from bulkhead.node.cause import Cause, find_cause
-from bulkhead.operations.releases.store.local import newest_only
+from bulkhead.operations.releases.old_files import newest_only
 
 OWN = re.compile(r"(?:build-)?release: ")  # starts the program's own messages, not the application's
 HINT = re.compile(r"  (?=\S)")  # starts its hint, which follows the message and the further indented output

@@ -8,7 +8,8 @@ from pathlib import Path
 
 from bulkhead.cluster import ledger
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan
-from bulkhead.operations.releases.store.local import newest_only, prune
+from bulkhead.operations.releases.old_files import newest_only
+from bulkhead.operations.releases.store.local import prune
 from bulkhead.terminal.text import plural
 
 TIMELINES = "timelines"

@@ -17,7 +17,7 @@ from bulkhead.operations.commands.drills import recording as measured
 from bulkhead.operations.commands.drills.budgets import Measurement, by_kind
 from bulkhead.operations.commands.drills.picture import colours, svg
 from bulkhead.operations.commands.drills.recording import Recording
-from bulkhead.operations.releases.store.local import newest_only
+from bulkhead.operations.releases.old_files import newest_only
 
 # The second chart's margins in seconds: before the fault, after the gap, and the minimum after the fault.
 NEAR_BEFORE, NEAR_AFTER, NEAR_LEAST = 0.6, 1.0, 2.4

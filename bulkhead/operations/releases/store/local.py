@@ -22,14 +22,6 @@ LOCKS = "requirements"
 LAYERS_LOCK = ".layers.lock"
 
 
-def newest_only(folder: Path, pattern: str, keep: int) -> list[Path]:
-    """Removes all but the newest files, and returns the removed ones. Names must start with a timestamp."""
-    expired = sorted(folder.glob(pattern), reverse=True)[keep:]
-    for file in expired:
-        file.unlink()
-    return expired
-
-
 def manifest_of(store: Path, release: str) -> Manifest | None:
     """Returns the release's manifest, ignoring fields from a newer version of Bulkhead."""
     manifest_file = store / f"{release}.json"
