@@ -2,6 +2,7 @@
 
 from tests.lab_operator import STATE, bulkhead, healthy_status
 from tests.load import Load
+from tests.scenario import only_long
 from tests.sequence.site import Site
 
 BANNER = "no={{ 6 * 7 }} $HOME 'é'"
@@ -11,6 +12,7 @@ def served(site: Site, path: str, field: str) -> list[object]:
     return [site.request("GET", path, address)[field] for address in site.addresses]
 
 
+@only_long
 def test_setting_fails_no_request_and_ships_no_code(site: Site, load: Load) -> None:
     file, editions = STATE / "journal/edition", served(site, "/", "edition")
     source = file.read_text()
