@@ -243,8 +243,8 @@ class _Evaluator:
         pending = [name]
         while pending:
             text = self._text(host, pending.pop())
-            words = set(re.findall(r"\w+", text)) if "{{" in text or "{%" in text else set()
-            new = (words & self.variables[host].keys()) - used - {"hostvars"}
+            identifiers = set(re.findall(r"\w+", text)) if "{{" in text or "{%" in text else set()
+            new = (identifiers & self.variables[host].keys()) - used - {"hostvars"}
             used |= new
             pending += new
         return used

@@ -32,7 +32,7 @@ home, builder, shop = test_builds.home, test_builds.builder, test_builds.shop
 @pytest.fixture
 def large(shop):
     """An application with 4 MB of static files, and a package."""
-    generator = random.Random(0)  # noqa: S311
+    generator = random.Random(0)  # noqa: S311  # seeded test data
     lock = "--find-links packages\n" + pin(sdist(shop / "packages", "tinyshelf"))
     files = {f"static/{number}.js": generator.randbytes(50_000).hex() for number in range(40)}
     return write(shop, {"requirements.txt": lock, "site/views.py": "def view(): ...", **files})

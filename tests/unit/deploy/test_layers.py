@@ -38,7 +38,7 @@ FILES = {
     MODULE: "version = 1\n",
     "venv/lib/site-packages/shelf/data with spaces\nand a line": "data",
     "-option": "",
-    "app/static/big.js": random.Random(0).randbytes(200_000).hex(),  # noqa: S311
+    "app/static/big.js": random.Random(0).randbytes(200_000).hex(),  # noqa: S311  # seeded test data
     "app/shop/views.py": "one",
 }
 
@@ -443,7 +443,7 @@ class Bucket(dict[str, bytes]):
         self._move(name)
         self[name] = file.read_bytes()
 
-    def get(self, name: str, file: Path) -> None:  # type: ignore[override]
+    def get(self, name: str, file: Path) -> None:  # type: ignore[override]  # a fake
         self._move(name)
         file.write_bytes(self[name])
 

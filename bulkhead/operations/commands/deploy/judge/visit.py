@@ -30,7 +30,7 @@ def load_patiently(load: Callable[[Sequence[str]], Pages], urls: Sequence[str]) 
     pages = dict(load(urls))
     for _ in range(RETRIES):
         if failing := [url for url, page in pages.items() if page.status >= 500]:
-            time.sleep(RETRY_SECONDS)
+            time.sleep(RETRY_SECONDS)  # so that a moment of overload does not decide
             pages |= load(failing)
     return pages
 
