@@ -1,0 +1,1 @@
+"""Keeps the database schema fit for two releases. It runs in the application's Python (ADR 55)."""
