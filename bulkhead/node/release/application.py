@@ -7,7 +7,8 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any, TextIO
 
@@ -18,6 +19,7 @@ from bulkhead.node.release.host import ApplicationHost
 
 OUTPUT_SECONDS = 5
 CHECK_SECONDS = 120
+STARTUP = Path(__file__).parents[1] / "schema" / "startup"
 
 
 def as_application(
@@ -48,20 +50,28 @@ def as_application(
     }
 
 
-def run(node: ApplicationHost, arguments: Sequence[str]) -> int:
-    """Runs a command in the current release and returns its exit code."""
-    if node.current is None:
+def hooked(environment: Mapping[str, str]) -> dict[str, str]:
+    """The environment in which Django's `migrate` knows what deploys have kept (ADR 55)."""
+    path = os.pathsep.join(filter(None, (str(STARTUP), environment.get("PYTHONPATH"))))
+    return {**environment, "PYTHONPATH": path}
+
+
+def run(node: ApplicationHost, arguments: Sequence[str], release: str | None = None) -> int:
+    """Runs a command in the current release, or in a staged one, and returns its exit code."""
+    if not release and marks.load(node, marks.PENDING):
+        raise Refusal("this host has missed a deploy, and has not caught up yet; run: bulkhead status")
+    release = release or node.current
+    if release is None:
         hint = command_line("deploy")
         raise Refusal(f"no release is in service here, so no command can run in it; run: {hint}")
-    if marks.load(node, marks.PENDING):
-        raise Refusal("this host has missed a deploy, and has not caught up yet; run: bulkhead status")
-    options = as_application(node, node.current, staged=False)
+    options = as_application(node, release, staged=release != node.current)
+    options["env"] = hooked(options["env"])
     if terminal := os.environ.get("TERM"):
         options["env"] = {"TERM": terminal, **options["env"]}
     try:
         return subprocess.run(arguments, **options, check=False).returncode
     except (FileNotFoundError, PermissionError) as error:
-        raise Refusal(f"{arguments[0]} cannot be run in release {node.current}: {error.strerror}") from None
+        raise Refusal(f"{arguments[0]} cannot be run in release {release}: {error.strerror}") from None
 
 
 def check_program(request: Mapping[str, Any]) -> str:
@@ -104,25 +114,27 @@ def migrate(node: ApplicationHost, release: str) -> None:
     options = as_application(node, release)
     # A migration that waits for a lock blocks every request behind it, so fail early, before any switch.
     options["env"] = {"PGOPTIONS": "-c lock_timeout=10s", **options["env"]}
-    complete(node, node.migrate, options, f"of release {release}", "no host was switched")
+    complete(node, node.migrate, options, f"{' '.join(node.migrate)} of release {release}", "no host was switched")
 
 
 def after(node: ApplicationHost, release: str, arguments: Sequence[str]) -> None:
     """Once per deploy, after the last host has switched."""
-    complete(
-        node, arguments, as_application(node, release), f"of release {release}", "no host was rolled back"
-    )
+    options = as_application(node, release)
+    options["env"] = hooked(options["env"])
+    label = f"{' '.join(arguments)} of release {release}"
+    complete(node, arguments, options, label, "no host was rolled back")
 
 
 def complete(
     node: ApplicationHost,
     command: Sequence[str],
     setting: Mapping[str, Any],
-    of_release: str,
+    label: str,
     consequence: str,
+    clock_start: Callable[[], float] = float,
 ) -> None:
-    """Runs the command to completion, even if the caller is gone."""
-    label = f"{' '.join(command)} {of_release}"
+    """Runs the command to completion, even if the caller is gone. `clock_start` may postpone the deadline."""
+    started = time.time()
     # An interrupted migration is worse than an unattended one, so ignore Ctrl-C and a closed terminal. Only
     # the deadline stops it.
     for number in (signal.SIGINT, signal.SIGHUP):
@@ -143,12 +155,13 @@ def complete(
         for thread in relays:
             thread.start()
         try:
-            code = process.wait(node.migrate_deadline_seconds)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            raise Refusal(
-                f"{label} took over {node.migrate_deadline_seconds} s and was stopped; {consequence}"
-            ) from None
+            while (code := process.poll()) is None:
+                if time.time() > max(started, clock_start()) + node.migrate_deadline_seconds:
+                    process.kill()
+                    raise Refusal(
+                        f"{label} took over {node.migrate_deadline_seconds} s and was stopped; {consequence}"
+                    )
+                time.sleep(0.02)
         finally:
             # Its child processes may outlive it and hold its output open.
             for thread in relays:
