@@ -35,10 +35,10 @@ def free_port() -> int:
         return listener.getsockname()[1]
 
 
-def virtualenv(directory: Path, *requirements: str) -> Path:
+def virtualenv(directory: Path, *requirements: str, base: Path | str = sys.executable) -> Path:
     """Returns its Python. `requirements`: files of the repository."""
     uv, python = Path(sys.executable).with_name("uv"), directory / "bin/python"
-    run(uv, "venv", "--python", sys.executable, directory)
+    run(uv, "venv", "--python", base, directory)
     for file in requirements:
         run(uv, "pip", "install", "--no-deps", "--python", python, "-r", FILES / file)
     return python
