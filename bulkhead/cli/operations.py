@@ -10,6 +10,8 @@ from bulkhead.cli.session import connected, session
 from bulkhead.terminal.tasks import operation
 
 SKIP = "Hosts to leave out, comma-separated. They catch up by themselves when they return."
+DOWNTIME = "Migrate even if users may get the maintenance page."
+DATA_LOSS = "Migrate even if that loses the data that the plan names."
 
 
 @operation(app=ALL_OR_ONE)
@@ -77,6 +79,8 @@ def dashboard(
     on_failure="rollback: roll all hosts back. hold: stop and keep the current state.",
     json="Print events as JSON, one per line.",
     no_migrate="Skip the migrations and the post-deploy command.",
+    accept_downtime=DOWNTIME,
+    accept_data_loss=DATA_LOSS,
     skip=SKIP,
     ref="Build this branch, tag or commit of the source.",
     source="Build this directory instead of application.source, as in CI.",
@@ -99,6 +103,8 @@ def deploy(
     ref: str | None = None,
     source: str | None = None,
     app: str | None = None,
+    accept_downtime: bool = False,
+    accept_data_loss: bool = False,
 ) -> None:
     """Deploy a release in batches, without downtime."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -123,6 +129,8 @@ def deploy(
         skip=skip,
         ref=ref,
         source=source,
+        accept_downtime=accept_downtime,
+        accept_data_loss=accept_data_loss,
     )
     with connected(select=one(app)) as (inventory, connections):
         connections.fail_fast = True
@@ -133,6 +141,8 @@ def deploy(
     optional_operand="release",
     release="ID of the release to roll back to. Default: the one before the last deploy.",
     json="Print events as JSON, one per line.",
+    accept_downtime=DOWNTIME,
+    accept_data_loss=DATA_LOSS,
     skip=SKIP,
     app=ONE,
 )
@@ -144,12 +154,23 @@ def rollback(
     dry_run: bool = False,
     skip: str | None = None,
     app: str | None = None,
+    accept_downtime: bool = False,
+    accept_data_loss: bool = False,
 ) -> None:
-    """Roll back to the previous release; migrations are not reverted."""
+    """Roll back to the previous release, and make the schema fit it."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
     from bulkhead.operations.commands.deploy.run import operate
 
-    request = DeployRequest("rollback", release, yes=yes, dry_run=dry_run, as_json=json, skip=skip)
+    request = DeployRequest(
+        "rollback",
+        release,
+        yes=yes,
+        dry_run=dry_run,
+        as_json=json,
+        skip=skip,
+        accept_downtime=accept_downtime,
+        accept_data_loss=accept_data_loss,
+    )
     with connected(select=one(app)) as (inventory, connections):
         connections.fail_fast = True
         operate(inventory, connections, request)

@@ -1,12 +1,13 @@
 """Runs a rendered load balancer with stand-ins for the application and Patroni, and loses the primary.
 
-    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress | --sites | --pooled | --stall]
+    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress | --sites | --pooled | --stall | --pause]
 
 Prints the responses' statuses as JSON. A request that reaches the application without a primary gets 500.
 With --progress, keeps the primary and prints the table `progress` at each stage of a slow request.
 With --sites, keeps it too, and fills the share of a second site that has a login.
 With --pooled, prints whether a session with PgBouncer is closed when the primary is lost.
 With --stall, Patroni is silent for 6 s, and then until another member is the primary.
+With --pause, keeps the primary, and pauses the second site for a migration.
 """
 
 import contextlib
@@ -145,6 +146,28 @@ def observe_sites() -> dict[str, object]:
     return results | {"stuck": sorted({response.result() for response in stuck})}
 
 
+def observe_pause(clients: ThreadPoolExecutor) -> dict[str, object]:
+    def set_times(**seconds: int) -> None:
+        for name, value in seconds.items():
+            wait_for(f"experimental-mode on; set var proc.{name}_until.blog expr date({value})", r"^\s*$")
+
+    def get() -> int:
+        return request("GET", Host="blog.example")
+
+    set_times(held=60, paused=60)
+    held = [clients.submit(get), clients.submit(get)]
+    wait_until_held(2)
+    results: dict[str, object] = {"beyond the number": get(), "other site": request("GET")}
+    checks.clear()
+    while len(checks) < 4:
+        time.sleep(0.1)  # poll interval
+    results["checks"] = sorted(set(checks))
+    set_times(paused=0, held=0)
+    results["held"] = [response.result() for response in held]
+    set_times(held=2, paused=60)
+    return results | {"beyond the time": get()}
+
+
 def observe_pooled_session() -> dict[str, object]:
     with (
         socket.create_server(("127.0.0.1", int(sys.argv[-1]))) as pgbouncer,
@@ -186,6 +209,8 @@ def observe(clients: ThreadPoolExecutor) -> dict[str, object]:
     set_primary("UP")
     if "--stall" in sys.argv:
         return observe_stall(clients)
+    if "--pause" in sys.argv:
+        return observe_pause(clients)
     if "--sites" in sys.argv:
         return observe_sites()
     if "--pooled" in sys.argv:

@@ -20,6 +20,14 @@ STATUSES = {
     "held": [200, 200],
 }
 
+BLOG = {
+    "suffix": "-blog",
+    "names": ["blog.example", "*.blog.example"],
+    "check_host": "blog.example",
+    **dict.fromkeys(("redirected_names", "file_urls", "health_check_paths"), ()),
+    **dict.fromkeys(("login", "maintenance_file", "holds_reads", "uploads", "valkey_port")),
+}
+
 pytestmark = pytest.mark.real_programs
 
 
@@ -40,7 +48,7 @@ def lose_primary(checker, checked_directory: Path):
             haproxy_failover_hold_requests=2,
             **variables,
         )
-        if "--sites" in options:
+        if variables.get("haproxy_sites"):
             variables["haproxy_pools"].append({**variables["haproxy_pools"][0], "name": "blog.web"})
         write(checked_directory, case, variables)
         if "--stall" in options:
@@ -80,7 +88,7 @@ def test_stalled_primary_keeps_its_sessions_until_it_is_replaced(lose_primary) -
         "held": 200,
         "connects later": True,
         "closed": False,
-        "check": "1;failover=1",
+        "check": "1;paused=0;failover=1",
         "closed when replaced": True,
     }
 
@@ -90,20 +98,22 @@ def test_switchover_waits_for_running_requests_but_not_for_streams_or_held_ones(
     assert counts == {"idle": 0, "running": 1, "one streaming, one held": 0, "finished": 0}
 
 
-def test_second_site_has_its_own_names_login_and_share_of_connections(lose_primary):
-    blog = {
-        "suffix": "-blog",
-        "names": ["blog.example", "*.blog.example"],
-        "check_host": "blog.example",
-        "login": {"user": "team"},
+def test_pause_holds_one_site_and_then_gives_the_maintenance_page(lose_primary):
+    assert lose_primary("--pause", haproxy_sites=[BLOG]) == {
+        "held": [200, 200],
+        "other site": 200,
+        "checks": ["1;paused=0;failover=0", "1;paused=1;failover=0"],
+        "beyond the number": 503,
+        "beyond the time": 503,
     }
-    blog |= dict.fromkeys(("redirected_names", "file_urls", "health_check_paths"), ())
-    blog |= dict.fromkeys(("maintenance_file", "holds_reads", "uploads", "valkey_port"))
+
+
+def test_second_site_has_its_own_names_login_and_share_of_connections(lose_primary):
     share = filters.haproxy_public_connections([], 8, pages=True) // 2
     statuses = lose_primary(
         *("--sites", str(share)),
         haproxy_public_names=["www.blog.example"],
-        haproxy_sites=[blog],
+        haproxy_sites=[BLOG | {"login": {"user": "team"}}],
         haproxy_site_passwords={"-blog": "secret"},
         haproxy_memory_megabytes=8,
     )

@@ -6,7 +6,9 @@ NEXT = "-next"
 USE_NEXT = "use-next"
 # The release whose workers take tasks. It exists only during a switch; without it, all do.
 CONSUMER = "consumer"
-# In the directory of a pool's instance, while it takes requests.
-ACCEPTING = "accepting"
+# During a pause for a migration. A timer that is due waits until it is gone (roles/processes).
+PAUSED = "paused"
+# In the directory of a pool's instance: once it has imported the application, and while it takes requests.
+LOADED, ACCEPTING = "loaded", "accepting"
 # The first word of a worker's status, while it takes tasks.
 CONSUMES = "consumes"

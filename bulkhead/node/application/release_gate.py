@@ -7,15 +7,17 @@ link points to their release. They stop listening when another release has taken
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
+import sys
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
 from gunicorn import __version__
 
-from bulkhead.node.application.gates import ACCEPTING, CONSUMER, NEXT, USE_NEXT
+from bulkhead.node.application.gates import ACCEPTING, CONSUMER, LOADED, NEXT, PAUSED, USE_NEXT
 
 FIRST_VERSION = 27
 PRIVATE_SOCKET = ".ready.sock"
@@ -56,6 +58,9 @@ class Gate:
     def __init__(self, log: Any) -> None:
         self.is_open = False
         self._log = log
+        if (RUNTIME.parent / PAUSED).exists():
+            _import_views()
+        (RUNTIME / LOADED).touch()
 
     @property
     def is_switching(self) -> bool:
@@ -75,6 +80,13 @@ class Gate:
             self._log.info("Release %s %s", os.environ["RELEASE_ID"], state)
         self.is_open = is_open
         return is_open
+
+
+def _import_views() -> None:
+    """Django would do that at the first request, which must wait for the migration."""
+    if urls := sys.modules.get("django.urls"):
+        with contextlib.suppress(Exception):  # the readiness check reports it, if the migration is no cure
+            _ = urls.get_resolver().url_patterns
 
 
 def _serving() -> Path:

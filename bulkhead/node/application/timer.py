@@ -69,12 +69,15 @@ class Run:
         self._lease = Lease(members, f"{self._directory}holder")
         self._timetable: Timetable = timetable(entry.get("cron"), entry.get("every_seconds"))
         self._timing = str(entry.get("cron") or entry["every_seconds"])
+        waiting = pathlib.Path(os.environ["STATE_DIRECTORY"]) / f"{entry['name']}.waiting"
+        # Its unit waits for the end of a pause for a migration. That does not make the run late.
+        self._paused_seconds = time.time() - waiting.stat().st_mtime if waiting.exists() else 0
 
     def run(self) -> int:
         """The command's exit code; 0 if it is not this host's turn."""
         program_of(self._entry["command"], os.environ)
         deadline = time.monotonic() + LATE_SECONDS
-        due = self._timetable.last_due(time.time())
+        due = self._timetable.last_due(time.time() - self._paused_seconds)
         while True:
             try:
                 record = self._claim(due)
@@ -98,9 +101,8 @@ class Run:
             holder = keys.get("holder", (None, 0))[0]
             if record is not None:
                 self._save(record)
-            decision = decide(
-                record, holder, due, time.time(), self._timing, catch_up=self._entry["missed"] == "catch_up"
-            )
+            now, catch_up = time.time() - self._paused_seconds, self._entry["missed"] == "catch_up"
+            decision = decide(record, holder, due, now, self._timing, catch_up=catch_up)
             if decision == "busy":
                 print(f"skipping this run: the previous one is still running on {holder['host']}", flush=True)
             if decision != "run":

@@ -114,7 +114,9 @@ def migrate(node: ApplicationHost, release: str) -> None:
     options = as_application(node, release)
     # A migration that waits for a lock blocks every request behind it, so fail early, before any switch.
     options["env"] = {"PGOPTIONS": "-c lock_timeout=10s", **options["env"]}
-    complete(node, node.migrate, options, f"{' '.join(node.migrate)} of release {release}", "no host was switched")
+    complete(
+        node, node.migrate, options, f"{' '.join(node.migrate)} of release {release}", "no host was switched"
+    )
 
 
 def after(node: ApplicationHost, release: str, arguments: Sequence[str]) -> None:

@@ -56,6 +56,7 @@ def accept(node: ApplicationHost, name: str, mark: DeployMark) -> None:
             marks.save(node, APPLIED, mark)
     elif (
         not marks.load(node, PENDING)
+        and not mark.get("paused")
         and not rollout.load(node)
         and {node.current} | {instance for _, instance in host.enabled(node)} == {release}
         and not changed_settings(node, settings.of_release(node, release), expected)
@@ -74,7 +75,7 @@ def catch_up(node: ApplicationHost, group: PeerGroup, *, is_converged: bool = Fa
 
     `is_converged`: a converge has just written the inventory's settings, which override the mark's.
     """
-    if not (mark := marks.load(node, PENDING)):
+    if not (mark := marks.load(node, PENDING)) or mark.get("paused"):
         return
     release = mark["release"]
     settle(node)

@@ -10,11 +10,17 @@ that runs. Background work can be drained: then no boot, converge or deploy star
     release receive ID < ORDER                                unpack and verify layers; list missing ones
     release configure ID < SETTINGS                           stage the settings for ID's next switch
     release check ID MODULE:APPLICATION [< REQUEST]           list the problems of ID's Django settings
-    release migrate ID                                        run the application's migrations once
+    release analyse ID MODULE:APPLICATION [< SETTINGS]        what ID needs of the database's schema, as JSON
+    release migrate ID MODULE:APPLICATION [--paused]          do that, with the application's own command
+    release gate await|open|abort                             a paused migration waits at this gate
+    release clean-up ID MODULE:APPLICATION --keep ID...       drop what migrations kept for other releases
     release after ID COMMAND                                  run a post-deploy command
     release switch ID                                         let ID take over in every service
     release start ID [--only PART] [--fallback ID]            its first step: start ID behind closed gates
     release flip ID [--only PART]                             give ID the tasks, or the requests
+    release pause ID MODULE:APPLICATION [--return]            or load ID, and stop all background work
+    release close ID                                          stop everything else, for the migration
+    release reopen ID                                         give ID the requests after it
     release stop-old ID [--only PART]                         stop the old release early
     release finish ID --keep N                                stop it, make the switch final, and prune
     release revert [ID] [--only pools]                        or return to the release before
@@ -42,11 +48,12 @@ import json
 import os
 import re
 import sys
+from dataclasses import asdict
 from typing import Any
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import host, marks, rollout, settings
-from bulkhead.node.release.application import after, check, migrate, run
+from bulkhead.node.release.application import after, check, run
 from bulkhead.node.release.listing import listing
 from bulkhead.node.release.services import KINDS, PARTS
 
@@ -96,8 +103,7 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     action.add_argument("id", type=release_id)
     action.add_argument("entry", metavar="MODULE:APPLICATION")
     actions.add_parser("settings")
-    action = actions.add_parser("migrate")
-    action.add_argument("id", type=release_id)
+    _add_schema(actions)
     action = actions.add_parser("after")
     action.add_argument("id", type=release_id)
     action.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
@@ -116,6 +122,7 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     actions.add_parser("restart")
     actions.add_parser("list")
     action = actions.add_parser("run")
+    action.add_argument("--release", type=release_id, help="a staged release, instead of the current one")
     action.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
     action = actions.add_parser("prune")
     _add_pruning(action)
@@ -125,10 +132,29 @@ def parsed(arguments: list[str]) -> argparse.Namespace:
     return parser.parse_args(arguments)
 
 
-def _add_steps(actions: Any) -> None:
-    steps = {name: actions.add_parser(name) for name in ("switch", "start", "flip", "stop-old", "finish")}
+def _add_schema(actions: Any) -> None:
+    steps = {name: actions.add_parser(name) for name in ("analyse", "migrate", "clean-up")}
     for step in steps.values():
         step.add_argument("id", type=release_id)
+        step.add_argument("entry", metavar="MODULE:APPLICATION")
+    for step in (steps["analyse"], steps["migrate"]):
+        step.add_argument("--running", nargs="*", type=release_id, default=[], help="the releases that serve")
+        step.add_argument("--no-command", action="store_true", help="only undo or redo earlier migrations")
+    steps["migrate"].add_argument("--paused", action="store_true")
+    for step in (steps["migrate"], steps["clean-up"]):
+        step.add_argument("--accept-data-loss", action="store_true")
+    steps["clean-up"].add_argument("--keep", nargs="+", type=release_id, required=True)
+    steps["clean-up"].add_argument("--dry-run", action="store_true")
+    actions.add_parser("gate").add_argument("change", choices=("await", "open", "abort"))
+
+
+def _add_steps(actions: Any) -> None:
+    names = ("switch", "start", "flip", "pause", "close", "reopen", "stop-old", "finish")
+    steps = {name: actions.add_parser(name) for name in names}
+    for step in steps.values():
+        step.add_argument("id", type=release_id)
+    steps["pause"].add_argument("entry", metavar="MODULE:APPLICATION")
+    steps["pause"].add_argument("--return", action="store_true", dest="is_return", help="undo the switch")
     steps["revert"] = actions.add_parser("revert")
     steps["revert"].add_argument("id", type=release_id, nargs="?")
     for name in ("switch", "start"):
@@ -170,12 +196,15 @@ def run_action(args: argparse.Namespace, action: str) -> int:
 
         require_current(node, args.user, args.wait)
         return 0
-    if args.action in ("run", "check", "migrate", "after"):
+    if args.action in ("run", "check", "analyse", "migrate", "clean-up", "after"):
         from bulkhead.node.release.slices import enter  # as in change()
 
         enter(node)
     if args.action == "run":
-        return run(node, args.command)
+        return run(node, args.command[args.command[:1] == ["--"] :], args.release)
+    if args.action in ("analyse", "migrate", "gate", "clean-up"):  # the database has the lock for these
+        on_schema(node, args)
+        return 0
     with host.locked(action):
         settings.install(node)
         change(node, args)
@@ -184,9 +213,40 @@ def run_action(args: argparse.Namespace, action: str) -> int:
     return 0
 
 
+def on_schema(node: host.ApplicationHost, args: argparse.Namespace) -> None:
+    from bulkhead.node.release import schema  # as in change()
+
+    match args.action:
+        case "analyse":
+            own = json.loads(("" if sys.stdin.isatty() else sys.stdin.read()) or "null")
+            plan = schema.analyse(
+                node, args.id, args.entry, running=args.running, migrates=not args.no_command, own=own
+            )
+            print(json.dumps(asdict(plan)))
+        case "migrate":
+            schema.migrate(
+                node,
+                args.id,
+                args.entry,
+                running=args.running,
+                migrates=not args.no_command,
+                paused=args.paused,
+                accept_loss=args.accept_data_loss,
+            )
+        case "gate":
+            if args.change == "open" and not ((record := rollout.load(node)) and record.paused):
+                raise Refusal("this host has left the pause, so the old release may be serving again")
+            gates = {"await": schema.await_gate, "open": schema.open_gate, "abort": schema.abort_gate}
+            gates[args.change](node)
+        case "clean-up":
+            options = {"dry_run": args.dry_run, "accept_loss": args.accept_data_loss}
+            for line in schema.clean_up(node, args.id, args.entry, keep=args.keep, **options):
+                print(line)
+
+
 def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
     # Imported here, because `bulkhead status` waits for `release list`.
-    from bulkhead.node.release import switch
+    from bulkhead.node.release import pause, switch
     from bulkhead.node.release.drain import drain, undrain
     from bulkhead.node.release.ensure import ensure
     from bulkhead.node.release.reload import reload, restart
@@ -207,8 +267,6 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
         case "check":
             request = "" if sys.stdin.isatty() else sys.stdin.read()
             check(node, args.id, args.entry, json.loads(request or "null"))
-        case "migrate":
-            migrate(node, args.id)
         case "after":
             after(node, args.id, args.command)
         case "switch":
@@ -217,6 +275,12 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
             switch.start(node, args.id, args.sha256, args.only, args.fallback)
         case "flip":
             switch.flip(node, args.id, args.only)
+        case "pause":
+            pause.prepare(node, args.id, args.entry, is_return=args.is_return)
+        case "close":
+            pause.close(node, args.id)
+        case "reopen":
+            pause.reopen(node, args.id)
         case "stop-old":
             switch.stop_old(node, args.id, args.only)
         case "finish":

@@ -7,7 +7,7 @@ import time
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
-from bulkhead.node.application.gates import CONSUMER, NEXT, USE_NEXT
+from bulkhead.node.application.gates import CONSUMER, NEXT, PAUSED, USE_NEXT
 from bulkhead.node.files import replace, sync_directory
 from bulkhead.node.release import host, services, systemd
 from bulkhead.node.release.host import ApplicationHost
@@ -98,8 +98,12 @@ def consume(node: ApplicationHost, release: str | None) -> None:
     _write_gate(node, CONSUMER, release)
 
 
+def pause_timers(node: ApplicationHost, *, is_paused: bool) -> None:
+    _write_gate(node, PAUSED, "" if is_paused else None)
+
+
 def reset_gates(node: ApplicationHost) -> None:
-    for name in (CONSUMER, USE_NEXT):
+    for name in (CONSUMER, USE_NEXT, PAUSED):
         _write_gate(node, name, None)
 
 

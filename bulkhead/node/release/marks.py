@@ -1,7 +1,8 @@
 """Records which hosts have missed a deploy, and whether this host is one of them (ADR 44).
 
 A mark has a `serial`, the live `release` with its `sha256`, and `missed`: for each host that was left out,
-digests of the settings that it must have. The mark with the highest serial is valid.
+digests of the settings that it must have. The mark with the highest serial is valid. While it is
+`paused`, a migration may be running, so those hosts serve no release at all.
 """
 
 from __future__ import annotations
@@ -72,6 +73,13 @@ def publish(node: ApplicationHost, mark: DeployMark) -> None:
         for absent, own in mark["missed"].items()
     }
     save(node, APPLIED, mark | {"missed": missed, "sha256": node.require(mark["release"])["sha256"]})
+
+
+def end_pause(node: ApplicationHost) -> None:
+    """Lets the hosts that were left out of a pause catch up with this one."""
+    if (mark := load(node, APPLIED)).get("paused") and (release := node.current):
+        live = {"release": release, "sha256": node.require(release)["sha256"]}
+        save(node, APPLIED, mark | live | {"serial": mark["serial"] + 1, "paused": False})
 
 
 def listing(node: ApplicationHost) -> dict[str, Any]:

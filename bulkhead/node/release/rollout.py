@@ -22,6 +22,8 @@ class Rollout:
     fallback: str | None  # where the host goes when the lease expires. None: it completes the switch
     changes_settings: bool = False  # of the current release
     invocations: dict[str, str] = field(default_factory=dict)  # systemd's, of units with the old settings
+    # After a pause, the schema decides where the host goes. This is the entry point that can be asked.
+    paused: str = ""
 
 
 def _file(node: ApplicationHost) -> Path:

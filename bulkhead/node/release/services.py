@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-from bulkhead.node.application.gates import ACCEPTING, CONSUMES
+from bulkhead.node.application.gates import ACCEPTING, CONSUMES, LOADED
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import journal, systemd
 
@@ -52,6 +52,10 @@ class Service:
         status = properties["StatusText"] or "it has sent no status yet"
         state = properties["ActiveState"]
         return state == "active", f"{state}/{properties['SubState']}: {status}"
+
+    def ask_loaded(self, release: str, _properties: systemd.Properties) -> tuple[bool, str]:
+        """Whether a pool has imported the application."""
+        return pathlib.Path(f"{self.runtime}@{release}/{LOADED}").exists(), "the application has not loaded"
 
     def is_accepting(self, _release: str) -> bool:
         return True
@@ -151,7 +155,7 @@ TYPES: tuple[type[Service], ...] = (Pool, Queue, Beat, Process, Single, Ssh)
 KINDS = tuple(type_.kind for type_ in TYPES)
 
 
-def wait_ready(services: Iterable[Service], release: str) -> None:
+def wait_ready(services: Iterable[Service], release: str, *, only_loaded: bool = False) -> None:
     started = time.monotonic()
     waiting = list(services)
     earlier_restarts: dict[str, int] = {}  # they may have had another cause, such as the old settings
@@ -165,7 +169,8 @@ def wait_ready(services: Iterable[Service], release: str) -> None:
         properties = systemd.shown(units, "ActiveState", "SubState", "StatusText", "NRestarts")
         for service in list(waiting):
             unit = service.unit(release)
-            ready, detail = service.ask_ready(release, properties[unit])
+            ask = service.ask_loaded if only_loaded else service.ask_ready
+            ready, detail = ask(release, properties[unit])
             if ready:
                 waiting.remove(service)
                 name = unit.removesuffix(".service").partition("-")[2]

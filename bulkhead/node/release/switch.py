@@ -13,17 +13,18 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from bulkhead.node.application.gates import NEXT
-from bulkhead.node.errors import Refusal
+from bulkhead.node.errors import Busy, Refusal
 from bulkhead.node.instance import command_line
 from bulkhead.node.release import instances, marks, rollout, settings, slices, systemd
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.rollout import Rollout
 from bulkhead.node.release.services import PARTS, POOLS, WORKERS, Pool, Service, Single
+from bulkhead.node.schema.plan import BUSY, READY
 
 
 def switch(node: ApplicationHost, release: str, sha256: str | None = None) -> None:
     """Takes all steps. If the release does not become ready, the host keeps what it has."""
-    _open(node, release, sha256, None)
+    begin(node, release, sha256)
     before = node.current
     try:
         start(node, release, sha256)
@@ -43,7 +44,7 @@ def start(
     fallback: str | None = None,
 ) -> None:
     """Starts the release behind closed gates, and waits until it is ready."""
-    record = _open(node, release, sha256, fallback)
+    record = begin(node, release, sha256, fallback)
     if node.drained:
         print("drained: background work stays stopped until `release undrain`", flush=True)
     outdated = _outdated(node, record, parts)  # not waited for: the old settings may be broken
@@ -62,7 +63,9 @@ def flip(node: ApplicationHost, release: str, parts: Collection[str] = PARTS) ->
         _flip_workers(node, release)
     if POOLS in parts or not node.pools:
         is_outdated = _pools(_outdated(node, record, [POOLS]))
-        _flip_pools(node, instances.link_next(node, release) if is_outdated else release)
+        flip_pools(node, instances.link_next(node, release) if is_outdated else release)
+    if WORKERS in parts:
+        instances.pause_timers(node, is_paused=False)
 
 
 def stop_old(node: ApplicationHost, release: str, parts: Collection[str] = PARTS) -> None:
@@ -102,7 +105,8 @@ def revert(node: ApplicationHost, release: str | None = None, parts: Collection[
     try:
         _return_to(node, record, release, parts)
     except Refusal:
-        _keep_current(node)
+        if not record.paused:  # or the current release may not fit the schema, and the lease tries again
+            _keep_current(node)
         raise
     if WORKERS in parts:
         _stop_others(node, release, PARTS)
@@ -116,16 +120,48 @@ def settle(node: ApplicationHost) -> None:
     if not (record := rollout.load(node)):
         return
     print(f"the switch to {record.release} was not finished", flush=True)
-    if record.fallback or marks.load(node, marks.PENDING):
-        _revert_quietly(node, record.fallback)
-        return
+    is_behind = marks.load(node, marks.PENDING)
     try:
-        switch(node, record.release)
+        if record.paused and not is_behind:
+            _settle_pause(node, record)
+        elif record.fallback or is_behind:
+            revert(node, record.fallback)
+        else:
+            switch(node, record.release)
+    except Busy:
+        raise
     except Refusal as refusal:
         print(refusal, flush=True)
+        if record.paused and rollout.load(node):  # for another try
+            rollout.start_lease()
 
 
-def _open(node: ApplicationHost, release: str, sha256: str | None, fallback: str | None) -> Rollout:
+def _settle_pause(node: ApplicationHost, record: Rollout) -> None:
+    """Serves the release that fits the schema, the new one first. All hosts come to the same result."""
+    from bulkhead.node.release import schema  # few switches need it
+
+    def fits(release: str, *, migrates: bool) -> bool:
+        way = schema.analyse(node, release, record.paused, running=[], migrates=migrates).way
+        if way == BUSY:
+            raise Busy("a migration is still running")
+        return way == READY
+
+    schema.abort_gate(node)
+    before = record.before or record.fallback
+    if fits(record.release, migrates=True):
+        start(node, record.release)
+        flip(node, record.release)
+        finish(node, record.release)
+    elif before and fits(before, migrates=False):
+        revert(node, before)
+    else:
+        raise Refusal(f"neither {record.release} nor {before} fits the database's schema")
+
+
+def begin(
+    node: ApplicationHost, release: str, sha256: str | None = None, fallback: str | None = None
+) -> Rollout:
+    """Records the switch, and starts its lease."""
     received = node.require(release)["sha256"]
     if sha256 and received != sha256:
         raise Refusal(
@@ -163,9 +199,11 @@ def _close(node: ApplicationHost) -> None:
     if record := rollout.load(node):
         if node.current == record.release:
             settings.commit(node, record.release, leaving=record.before)
-        settings.discard(node, record.release)
+        if node.current:  # or `app.run` needs them, to load the data that a first release lacks
+            settings.discard(node, record.release)
         if record.before and record.before != node.current:
             instances.move(node.previous_link, record.before)
+    marks.end_pause(node)
     instances.reset_gates(node)
     for link in node.releases.glob(f"*{NEXT}"):
         link.unlink()
@@ -207,7 +245,7 @@ def _renew(node: ApplicationHost, services: Sequence[Service], release: str) -> 
     if _pools(services) and instances.serving(node) == release:
         second = instances.link_next(node, release)
         instances.restart(node.pools, second)
-        _flip_pools(node, second)
+        flip_pools(node, second)
     instances.restart(services, release)
     instances.wait_ready(node, services, release)
 
@@ -219,7 +257,7 @@ def _flip_workers(node: ApplicationHost, release: str) -> None:
     instances.hand_over(node, workers, release)
 
 
-def _flip_pools(node: ApplicationHost, instance: str) -> None:
+def flip_pools(node: ApplicationHost, instance: str) -> None:
     wanted = node.pools if instance.endswith(NEXT) else _services(node, [POOLS])
     instances.start(node, wanted, instance)
     instances.serve(node, instance)
@@ -232,7 +270,7 @@ def _ensure_serving(node: ApplicationHost, release: str) -> None:
         instances.start(node, _services(node, [POOLS]), release, wait=False)
         instances.enable_only(node, release)
     else:
-        _flip_pools(node, release)
+        flip_pools(node, release)
 
 
 def _stop_others(node: ApplicationHost, release: str, parts: Collection[str]) -> None:
@@ -277,8 +315,6 @@ def _leave(node: ApplicationHost) -> None:
     """For a host that has no release, or must catch up first."""
     marks.leave_service(node)
     instances.stop_others(node, node.services, None)
-    if record := rollout.load(node):
-        settings.discard(node, record.release)
     _close(node)
 
 

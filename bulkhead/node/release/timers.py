@@ -57,9 +57,12 @@ def ensure(timers: Iterable[Timer]) -> bool:
 def running(timers: Iterable[Timer]) -> list[Timer]:
     """The timers whose command runs on this host now."""
     listed = {timer.service: timer for timer in timers}
-    states = systemd.shown(listed, "ActiveState") if listed else {}
+    states = systemd.shown(listed, "ActiveState", "SubState") if listed else {}
     return [
-        timer for unit, timer in listed.items() if states[unit]["ActiveState"] not in ("inactive", "failed")
+        timer
+        for unit, timer in listed.items()
+        if states[unit]["ActiveState"] not in ("inactive", "failed")
+        and states[unit]["SubState"] != "condition"  # it waits for the end of a pause
     ]
 
 

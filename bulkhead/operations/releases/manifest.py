@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -62,9 +62,7 @@ class Manifest:
     built_on: str
     built_at: str
     commit: str = ""  # of the source; with "-dirty" if files differed from it
-    migrations: Sequence[str] | None = None  # files; None if not known
     lock: str = ""  # name of the resolved lock in the store, for requirements without hashes
-    migration_risks: Mapping[str, Sequence[str]] | None = None  # by file
     layers: Sequence[Layer] = ()  # none from Bulkhead 0.5.0 and earlier, which stored one archive
 
     @property

@@ -1,4 +1,4 @@
-"""Recognizes Django's migrations, in a release's files and in the output of `migrate`, and counts them."""
+"""Reads the output of `release migrate`, and counts Django's migrations."""
 
 from __future__ import annotations
 
@@ -11,9 +11,17 @@ from bulkhead.config.problem import listed
 # Django's output.
 NONE_RAN = "No migrations to apply."
 RAN = "Applying "
+RESTORE_POINT = "Restore point: "  # Bulkhead's
 
 MAX_LISTED = 10
 LEDGER_CHARACTERS = 2000
+
+
+def restore_point(output: str) -> tuple[str, str]:
+    """Returns the database's time just before the first change, or "", and the rest of the output."""
+    before, _, after = output.partition(RESTORE_POINT)
+    moment, _, rest = after.partition("\n")
+    return moment.strip(), (before + rest).strip()
 
 
 def that_ran(output: str) -> list[str]:
@@ -59,7 +67,3 @@ def shortened(output: str) -> list[str]:
     # A migration's own output comes between its name and its OK.
     others = [line for line in lines if not (line.strip().startswith(RAN) and line.endswith("... OK"))]
     return [*others, f"  Applied {counted(applied)[0]}"]
-
-
-def is_migration(path: str) -> bool:
-    return path.endswith(".py") and "/migrations/" in f"/{path}" and not path.endswith("/__init__.py")

@@ -8,7 +8,7 @@ import re
 import shlex
 from collections.abc import Callable
 from contextlib import nullcontext
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -23,7 +23,9 @@ from bulkhead.cluster.connections import Result
 from bulkhead.errors import Error, UnreachableError
 from bulkhead.node.application.service_environment import digests
 from bulkhead.node.release.commands import parsed
-from bulkhead.operations.commands.deploy import certificates, run, settings, target
+from bulkhead.node.schema.plan import LIVE, PAUSE, READY, SchemaPlan
+from bulkhead.operations.tiers.load_balancers.site_hold import SiteHold
+from bulkhead.operations.commands.deploy import certificates, examine, migrate, run, settings, target
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.releases.manifest import PROGRAM, Manifest, Release
 from bulkhead.operations.tiers.app_servers import drain
@@ -44,6 +46,49 @@ class Killed(BaseException):
     """SIGKILL: the controller does nothing after it."""
 
 
+class Deferred:
+    """A call in the background, which runs when its result is needed. That keeps the order of calls fixed."""
+
+    def __init__(self, call: Callable[..., Any], *arguments: Any) -> None:
+        self._results: list[Any] = []
+        self._call = lambda: call(*arguments)
+
+    def done(self) -> bool:
+        return bool(self._results)
+
+    def result(self) -> Any:
+        self._results = self._results or [self._call()]
+        return self._results[0]
+
+
+@dataclass
+class Database:
+    """Every release but OLD has one migration."""
+
+    migration: SchemaPlan = field(default_factory=lambda: SchemaPlan(LIVE, migrations=["shop.0002_more"]))
+    reversal: SchemaPlan = field(default_factory=lambda: SchemaPlan(PAUSE, reversals=["rename a column"]))
+    state: str = "old"  # or "new", or "halfway"
+    fails_at: str = ""  # the state in which the next migration fails
+    leftovers: list[str] = field(default_factory=list)
+
+    def fits(self, release: str | None) -> bool:
+        return self.migration.way != PAUSE or self.state == ("old" if release == OLD else "new")
+
+    def analyse(self, release: str) -> SchemaPlan:
+        if release == OLD:
+            return SchemaPlan(READY) if self.fits(OLD) else self.reversal
+        return SchemaPlan(READY, leftovers=self.leftovers) if self.state == "new" else self.migration
+
+    def migrate(self, release: str) -> Result:
+        failure, self.fails_at = self.fails_at, ""
+        is_due = self.analyse(release).way != READY
+        self.state = failure or ("old" if release == OLD else "new")
+        output = "Restore point: 2027-01-05T10:00:00Z\n  Applying shop.0002_more... OK\n"
+        return Result(
+            output if is_due else "No migrations to apply.\n", "it failed" * bool(failure), int(bool(failure))
+        )
+
+
 @dataclass
 class Host:
     """Follows node/release/switch.py, whose own tests run the real one."""
@@ -59,6 +104,8 @@ class Host:
     staged: dict[str, str] | None = None
     mark: dict[str, Any] = field(default_factory=lambda: {"serial": 0, "missed": {}})
     behind: str | None = None
+    is_closed: bool = False  # its pools, in a pause
+    database: Database = field(default_factory=Database)
 
     def listing(self) -> dict[str, Any]:
         running = dict.fromkeys(filter(None, [self.current]), "active/running")
@@ -94,6 +141,14 @@ class Host:
             case "flip":
                 assert self.rollout
                 self.flip(args.id, args.only)
+            case "pause":
+                if not (args.is_return and self.rollout):
+                    self.rollout = {"release": args.id, "before": self.current, "fallback": None}
+                self.rollout["paused"], self.consumer, self.has_lease = args.entry, None, True
+            case "close":
+                self.is_closed = True
+            case "reopen":
+                self.flip(args.id, ["pools"])
             case "finish":
                 self.finish(args.id)
             case "revert":
@@ -104,7 +159,7 @@ class Host:
         if "workers" in parts:
             self.consumer = release
         if "pools" in parts or "pools" not in self.kinds:
-            self.current = release
+            self.current, self.is_closed = release, False
 
     def finish(self, release: str) -> None:
         assert self.rollout
@@ -121,7 +176,12 @@ class Host:
             self.consumer, self.rollout = self.current, None
 
     def settle(self) -> None:
-        if self.rollout and self.rollout["fallback"]:
+        if self.rollout and self.rollout.get("paused"):
+            if self.database.fits(self.rollout["release"]):
+                self.finish(self.rollout["release"])
+            elif self.database.fits(self.rollout["before"]):
+                self.revert(self.rollout["before"])
+        elif self.rollout and self.rollout["fallback"]:
             self.revert(self.rollout["fallback"])
         elif self.rollout:
             self.finish(self.rollout["release"])
@@ -177,6 +237,10 @@ class Cluster:
             release_store=str(store),
             deploy_at_once=at_once,
         )
+        self.database = Database()
+        self.requests = "pass"  # on the load balancers. Or "held", or "maintenance"
+        self._migrated = Result("", "aborted", 1)
+        self._waiting = ""  # the release whose migration waits at the gate
         self.hosts = {
             name: Host(
                 ({"pools": "web"} if name in servers else {})
@@ -184,6 +248,7 @@ class Cluster:
                 release,
                 {release} if release else set(),
                 release,
+                database=self.database,
             )
             for name in (*servers, *workers)
         }
@@ -212,6 +277,11 @@ class Cluster:
             (target, "find_or_build", lambda *_, **__: built(self.work_tree)),
             (target, "stored", lambda _store, release: built(release) if release == self.work_tree else None),
             (cluster, "stage", self._stage),
+            (examine, "in_background", Deferred),
+            (migrate, "in_background", Deferred),
+            (SiteHold, "start", lambda _: self._hold("held")),
+            (SiteHold, "give_up", lambda _: self._hold("maintenance")),
+            (SiteHold, "release", lambda _: self._hold("pass")),
             (facts, "ask_balancers", ask_balancers),
             (drain, "ask_balancers", ask_balancers),
             (drain, "UP_SECONDS", 0),
@@ -232,12 +302,14 @@ class Cluster:
         parser = argparse.ArgumentParser()
         parser.add_argument("name")
         parser.add_argument("release", nargs="?")
-        parser.add_argument("--resume", action="store_true")
+        for flag in ("--resume", "--accept-downtime", "--accept-data-loss"):
+            parser.add_argument(flag, action="store_true")
         for option in ("--skip", "--max-failed", "--on-failure", "--bake", "--batches"):
             parser.add_argument(option)
         options = vars(parser.parse_args(command.removeprefix("bulkhead ").split()))
         name = options.pop("name")
-        request = {"yes": True, **{key: options.pop(key) for key in ("release", "resume", "skip")}, **request}
+        fields = ("release", "resume", "skip", "accept_downtime", "accept_data_loss")
+        request = {"yes": True, **{key: options.pop(key) for key in fields}, **request}
         operation = "rollback" if name == "rollback" else "deploy"
         arguments = DeployRequest(
             operation, options=options, keeps_release=name == "settings.apply", **request
@@ -271,7 +343,7 @@ class Cluster:
         for name, host in alive.items():
             if host.has_lease:
                 host.settle()
-            if name in mark["missed"]:
+            if name in mark["missed"] and not mark["paused"]:
                 host.releases.add(mark["release"])
                 host.revert(mark["release"])
 
@@ -301,6 +373,32 @@ class Cluster:
             raise Killed
         self.calls.append(call)
 
+    def _hold(self, state: str) -> dict[str, str]:
+        self.event(f"requests {state}")
+        if self.calls[-1] in self.refused:
+            return {"lb1": "no response"}
+        self.requests = state
+        return {}
+
+    def _on_schema(self, args: argparse.Namespace) -> Result:
+        if args.action == "analyse":
+            return Result(json.dumps(asdict(self.database.analyse(args.id))), "", 0)
+        if args.action == "clean-up":
+            return Result("\n".join(self.database.leftovers), "", 0)
+        if args.action == "migrate":
+            return self._migrated if args.paused else self.database.migrate(args.id)
+        self._migrated = (
+            self.database.migrate(self._waiting) if args.change == "open" else Result("", "aborted", 1)
+        )
+        return Result("", "", 0)
+
+    def _require_fit(self) -> None:
+        """No host that lives runs a release on a schema that it does not fit."""
+        for name in self.hosts.keys() - self.dead:
+            host = self.hosts[name]
+            releases = {host.consumer, None if host.is_closed else host.current} - {None}
+            assert all(map(self.database.fits, releases)), (name, self.calls)
+
     def _reach(self, host: str, call: str) -> None:
         self.event(f"{host} {call}")
         if host in self.dead:
@@ -317,14 +415,17 @@ class Cluster:
 
     def run(self, host: Any, command: str, *, input: str | None = None, **_: Any) -> Result:
         if not command.startswith(shlex.join([*interpreter(), PROGRAM])):
-            return Result(f"= {NEW}\n./shop/migrations/0002_more.py\n", "", 0)
+            return Result("", "", 0)
         args = _parsed(command)
-        parts = getattr(args, "only", ())
+        parts = [args.change] if args.action == "gate" else getattr(args, "only", ())
+        self._require_fit()
         self._reach(host.name, " ".join([args.action, *(parts if len(parts) == 1 else ())]))
         if self.calls[-1] in self.refused:
             return Result("", "release: no space left\n", 1)
-        if args.action == "migrate":
-            return Result("  Applying shop.0002_more... OK\n", "", 0)
+        if args.action == "pause":
+            self._waiting = args.id
+        if args.action in ("analyse", "migrate", "gate", "clean-up"):
+            return self._on_schema(args)
         return Result(json.dumps(self.hosts[host.name].run(args, json.loads(input or "null"))), "", 0)
 
     def map_hosts(self, hosts: Any, function: Any, **_: Any) -> dict[str, Any]:

@@ -71,7 +71,7 @@ def test_all_workers_switch_before_the_first_server(cluster):
     assert cluster.runs_only(NEW)
     assert cluster.output[-2].startswith(f"Deployed {NEW} to 3 hosts")
     numbers = [line.split()[0] for line in cluster.output if line.startswith("[")]
-    assert numbers == [f"[{number}/8]" for number in range(1, 9)]
+    assert numbers == [f"[{number}/7]" for number in range(1, 8)]
 
 
 def test_rollback_switches_the_servers_first_without_migration_or_watch(cluster):
@@ -131,11 +131,10 @@ def test_second_deploy_changes_nothing(cluster):
     cluster.fails("deploy --resume", 3)
 
 
-def test_dry_run_shows_new_migrations_and_changes_nothing(cluster):
-    cluster.hosts["host1"].releases.add(NEW)
+def test_dry_run_shows_new_migrations_and_only_stages_the_release_on_one_host(cluster):
     cluster.succeeds("deploy", yes=False, dry_run=True)
-    assert "    new: shop/migrations/0002_more.py" in cluster.output
-    assert cluster.calls == [*on("list"), "host1 check"]
+    assert "    new: shop.0002_more" in cluster.output
+    assert cluster.calls == [*on("list"), "host1 receive", "host1 check", "host1 analyse"]
 
 
 @pytest.mark.parametrize(
@@ -183,7 +182,7 @@ def test_rejected_canary_rolls_back_requests_first_and_starts_nothing(cluster):
     assert cluster.steps()[-5:] == ["verdict host1", "host1 revert pools", *on("revert")]
     assert cluster.runs_only(OLD)
     assert error.message.endswith("No request failed.")
-    assert any("shop.0002_more" in line for line in cluster.output[-3:])
+    assert cluster.calls.count("host1 analyse") == 2  # the second for the old release
     assert not cluster.status_hint()
 
 

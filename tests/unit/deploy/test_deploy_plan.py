@@ -9,7 +9,7 @@ from cluster_fakes import inventory
 from rollout_fakes import APPLICATION, NEW, OLD, POOLS, QUEUE, TARGET, balancers, node, nodes
 
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations.commands.deploy import migrations, plan_text
+from bulkhead.operations.commands.deploy import plan_text
 from bulkhead.operations.commands.deploy.judge.verdict import Bounds
 from bulkhead.operations.commands.deploy.plan import DEPLOY, make_plan, sizes
 from bulkhead.operations.commands.deploy.settings import settings_of
@@ -240,20 +240,3 @@ def test_invalid_option_is_named(options: dict[str, str], expected: str) -> None
 def test_invalid_variable_is_named(name: str, value: Any) -> None:
     with pytest.raises(SettingsError, match=name):
         settings_of(inventory(**{name: value}), {})
-
-
-# --- migrations ---------------------------------------------------------------------------------------------
-
-
-def test_new_migrations_are_listed() -> None:
-    files = migrations.parse(
-        f"= {OLD}\n./jobs/migrations/__init__.py\n./jobs/migrations/0001_initial.py\n"
-        f"= {NEW}\n./jobs/migrations/0001_initial.py\n./jobs/migrations/0002_more.py\n"
-        "./migrations/0001_a.py\n"
-    )
-    assert migrations.new_lines(files[NEW], files[OLD]) == [
-        "    new: jobs/migrations/0002_more.py",
-        "    new: migrations/0001_a.py",
-    ]
-    assert migrations.new_lines(files[OLD], files[OLD]) == ["    no new migrations"]
-    assert "unknown until the release is uploaded" in migrations.new_lines(None, files[OLD])[0]

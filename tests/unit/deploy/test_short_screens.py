@@ -7,7 +7,6 @@ from bulkhead.config.description.checks import Checks
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FailedError
 from bulkhead.operations.commands.deploy import last_warnings
-from bulkhead.operations.commands.deploy.migrations import new_lines
 from bulkhead.operations.releases.known_warnings import BUILD, PAGES, KnownWarnings
 from bulkhead.operations.releases.migrations import counted, in_entry, ledger_fields, shortened, that_ran
 from bulkhead.operations.tiers.application.checks import judge
@@ -33,13 +32,6 @@ def test_long_output_of_another_program_ends_with_its_last_line():
     lines = counted(that_ran("\n".join(map(str, range(300)))))
     assert len(lines) < 20
     assert lines[-1] == "299"
-
-
-def test_plan_names_only_the_risky_ones_of_many_migrations():
-    files = [f"shop/migrations/{number:04}.py" for number in range(201)]
-    count, name, risk = new_lines(files, files[:1], {files[7]: ["BREAKS"]})
-    assert "200 migrations" in count
-    assert (name.split()[-1], risk.strip()) == (files[7], "BREAKS")
 
 
 @pytest.fixture

@@ -62,8 +62,6 @@ def test_interrupted_restore_keeps_its_plan_and_progress(directory):
 def test_manifest_is_read(directory):
     manifest = manifest_of(directory, NEW)
     assert (manifest.application, manifest.system, manifest.bytes) == ("shop", "debian-13-x86_64", 563722)
-    assert manifest.migrations == ["orders/migrations/0002_remove_note.py"]
-    assert list(manifest.migration_risks or ()) == (manifest.migrations if directory == FORMAT_2 else [])
 
 
 def test_stored_layers_keep_their_names():

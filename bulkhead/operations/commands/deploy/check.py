@@ -9,7 +9,7 @@ from typing import Any
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, RefusedError
-from bulkhead.operations.commands.deploy import environment
+from bulkhead.operations.commands.deploy import environment, schema_text
 from bulkhead.operations.releases.build.run import find_or_build
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.application import checks, facts
@@ -34,12 +34,18 @@ def operate(
             error := cluster.send([host.name], say)[host.name], Error
         ):
             raise error
-        report = cluster.load_settings(host.name, release.id, migrations=True, trials=try_services)
+        report = cluster.load_settings(host.name, release.id, trials=try_services)
+        if application.migrate and not any(problem["check"] == "load" for problem in report["problems"]):
+            running = [node.current] if node.current else []
+            schema = cluster.schema.analyse(host.name, release.id, running, migrates=True)
+            report["migrations"] = schema.migrations
     if as_json:
         print(json.dumps({"release": release.id, "host": host.name, **report}, indent=2))
     checks.judge(application.checks, host.name, report["problems"], say)
     if pending := report.get("migrations"):
         say(f"  A deploy applies {plural(len(pending), 'migration')}: {listed(pending)}")
+        for line in schema_text.way(schema):
+            say(line)
     if try_services:
         _judge_trials(host.name, report, say)
     say(f"The settings do not block a deploy of {release.id}. Nothing was deployed.")

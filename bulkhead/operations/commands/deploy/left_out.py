@@ -46,16 +46,17 @@ def host_specific(settings: Mapping[str, Settings], host: str) -> dict[str, str 
     }
 
 
-@dataclass(frozen=True)
+@dataclass
 class Marker:
     inventory: Inventory
     connections: Connections
     actions: Actions
     plan: DeployPlan
     settings: Mapping[str, Settings]  # of all hosts
+    _serial: int = 0
 
-    def __call__(self, release: str, failed: Collection[str]) -> list[str]:
-        """Call it once `release` is live. Returns the hosts that will catch up."""
+    def __call__(self, release: str, failed: Collection[str], *, paused: bool = False) -> list[str]:
+        """Call it once `release` is live, or before its pause. Returns the hosts that will catch up."""
         plan = self.plan
         listings = self.connections.map_hosts(
             [self.inventory.host(name) for name in failed if name in plan.nodes],
@@ -80,8 +81,8 @@ class Marker:
         if not any(node.has_pools and (missed or node.marks_others) for node in sources):
             return []
         mark = {
-            # The time outranks a mark that only an unreachable host knows.
-            "serial": max(int(time.time()), *(node.mark_serial + 1 for node in plan.nodes.values())),
+            "serial": self._next_serial(),
+            "paused": paused,
             "release": release,
             "missed": {name: host_specific(self.settings, name) for name in missed},
         }
@@ -95,3 +96,9 @@ class Marker:
         if all(isinstance(result, Error) for result in results.values()):  # one host passes it on to all
             answers_of(results, doing=f"Recording which hosts have missed {release}")
         return sorted(missed)
+
+    def _next_serial(self) -> int:
+        """The time outranks a mark that only an unreachable host knows. Hosts add 1 when a pause ends."""
+        known = (self._serial + 1, *(node.mark_serial for node in self.plan.nodes.values()))
+        self._serial = max(int(time.time()), max(known) + 1)
+        return self._serial

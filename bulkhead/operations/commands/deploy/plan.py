@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.shape import share
 from bulkhead.node.release.services import POOLS, WORKERS
+from bulkhead.node.schema.plan import LIVE, PAUSE, READY, SchemaPlan
 from bulkhead.operations.tiers.application.hosts import AppNode, Target
 
 DEPLOY, ROLLBACK = "deploy", "rollback"
@@ -48,6 +50,46 @@ class DeployPlan:
     skipped: tuple[str, ...] = ()  # with --skip
     command_line: CommandLine = WITHOUT_APP
     keeps_release: bool = False  # only the settings change
+    schema: SchemaPlan = field(default_factory=lambda: SchemaPlan(READY))
+    has_own_database: bool = False  # outside the cluster, so without restore points
+
+    def with_schema(self, schema: SchemaPlan) -> DeployPlan:
+        """After a pause, all hosts switch together, the servers first."""
+        if schema.way != PAUSE:
+            return replace(self, schema=schema)
+        nodes = self.nodes.items()
+        tiers = (
+            Batch("servers", tuple(host for host, node in nodes if node.has_pools), True),
+            Batch("workers", tuple(host for host, node in nodes if node.has_queues), False),
+        )
+        batches = tuple(batch for batch in tiers if batch.hosts)
+        return replace(self, schema=schema, batches=batches, waves=(batches,))
+
+    @property
+    def name(self) -> str:
+        """Of the command."""
+        return "settings.apply" if self.keeps_release else self.operation
+
+    @property
+    def pauses(self) -> bool:
+        return self.schema.way == PAUSE
+
+    @property
+    def changes_schema(self) -> bool:
+        """As far as the analysis can tell."""
+        return self.schema.way in (LIVE, PAUSE)
+
+    @property
+    def running(self) -> list[str]:
+        """The releases that may serve before the switch."""
+        nodes = self.nodes.values()
+        return sorted({release for node in nodes for release in (node.current, node.unfinished) if release})
+
+    @property
+    def previous(self) -> str | None:
+        """The release that most hosts return to."""
+        releases = Counter(filter(None, map(self.fallback, self.nodes)))
+        return max(releases, key=releases.__getitem__, default=None)
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -55,7 +97,8 @@ class DeployPlan:
 
     @property
     def migrate_on(self) -> str:
-        return self.hosts[0] if self.hosts else next(iter(self.nodes))
+        """The first host that has the running release, to compare it with the new one."""
+        return min((*self.hosts, *self.nodes), key=lambda host: not self.nodes[host].current)
 
     @property
     def after_on(self) -> str:
@@ -64,7 +107,7 @@ class DeployPlan:
     @property
     def steps(self) -> int:
         """Each wave starts, flips its batches, and stops the old release. The result is verified once."""
-        once = bool(self.to_stage) + bool(self.migrate) + bool(self.after)
+        once = bool(self.to_stage) + bool(self.migrate or self.changes_schema) + bool(self.after)
         return once + sum(len(wave) + 2 for wave in self.waves) + 1
 
     @property

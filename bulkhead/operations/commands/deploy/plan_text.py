@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from bulkhead.config.problem import listed
+from bulkhead.operations.commands.deploy import schema_text
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan, parts_of
 from bulkhead.operations.commands.deploy.settings import Settings
-from bulkhead.operations.releases.migrations import counted
 from bulkhead.operations.tiers.app_servers.pools import ServerPool
 from bulkhead.terminal.text import plural
 
@@ -17,7 +17,6 @@ def lines(
     settings: Settings,
     pools: Sequence[ServerPool] = (),
     queues: Mapping[str, int] | None = None,
-    migrations: Sequence[str] = (),
 ) -> list[str]:
     """Returns the plan as it is shown before anything changes."""
     target = plan.target
@@ -33,12 +32,7 @@ def lines(
         shown.append(f"  changed settings: {', '.join(changed)}")
     if plan.to_stage:
         shown.append(f"  upload to {listed(plan.to_stage)}")
-    if plan.migrate:
-        shown.append(f"  migrate on {plan.migrate_on}, before any host switches: {' '.join(plan.migrate)}")
-        shown += migrations
-    if plan.ran and plan.operation == ROLLBACK:
-        shown += ["  only the code is rolled back; these later migrations stay applied:"]
-        shown += [f"    {line}" for line in counted(plan.ran)]
+    shown += schema_text.lines(plan)
     if len(plan.waves) > 1:
         at_once = max(len(parts_of(wave)) for wave in plan.waves)
         shown.append(f"  {plural(at_once, 'host')} at a time can run both releases (deploy_at_once)")
@@ -47,7 +41,8 @@ def lines(
     if plan.after:
         shown.append(f"  then run on {plan.after_on}: {' '.join(plan.after)}")
         shown.append("    a failure of this command rolls nothing back")
-    if any(batch.pools for batch in plan.batches) and any(plan.nodes[host].current for host in plan.hosts):
+    is_serving = any(plan.nodes[host].current for host in plan.hosts)
+    if any(batch.pools for batch in plan.batches) and is_serving and not plan.pauses:
         shown += [
             f"  pool {pool.name}: open requests have up to {pool.drain_seconds} s to finish"
             for pool in pools
@@ -77,7 +72,7 @@ def lines(
 
 
 _ON_FAILURE = {
-    "rollback": "all hosts roll back. Migrations are not reverted.",
+    "rollback": "all hosts roll back.",
     "hold": "the deploy stops. Switched hosts keep the new release.",
 }
 

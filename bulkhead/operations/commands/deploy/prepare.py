@@ -1,8 +1,8 @@
-"""Prepares a deploy without changing any host: facts, the last operation, settings, release and plan."""
+"""Prepares a deploy without changing any service: facts, the last operation, settings, release and plan."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import Any
@@ -19,7 +19,7 @@ from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import SettingsError
 from bulkhead.node.application.service_environment import digests
-from bulkhead.operations.commands.deploy import environment, left_out, migrations, resume
+from bulkhead.operations.commands.deploy import environment, left_out, restore_warning, resume
 from bulkhead.operations.commands.deploy.plan import ROLLBACK, DeployPlan, make_plan
 from bulkhead.operations.commands.deploy.plan_text import lines
 from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -45,7 +45,7 @@ class Preparation:
     plan: DeployPlan
     settings: Settings
     unfinished: history.Left | None  # the interrupted operation that this one follows
-    marker: left_out.Marker
+    host_settings: Mapping[str, OwnSettings]  # also of skipped hosts
     known: KnownWarnings
 
     @property
@@ -87,20 +87,9 @@ class Preparation:
                 f"stopped at {last.steps}."
             )
         queues = {name: queue.drain_deadline_seconds for name, queue in self.application.queues.items()}
-        shown += lines(
-            self.plan,
-            self.settings,
-            self.cluster.pools,
-            queues,
-            migrations.added(
-                self.inventory,
-                connections,
-                self.application,
-                self.plan,
-                from_work_tree=not self.request.release,
-                ask_django=self.cluster.pending_migrations,
-            ),
-        )
+        shown += lines(self.plan, self.settings, self.cluster.pools, queues)
+        if self.plan.schema.migrations:
+            shown += restore_warning.warnings(self.inventory, connections)
         if not self.plan.hosts:
             shown.append("  all hosts are already switched; only the external check and the cleanup remain")
         return shown + [
@@ -177,10 +166,15 @@ def prepare(
         skipped=skipped,
         cluster=DeployCluster(inventory, connections, actions, application, release, sent, known),
         facts=cluster_facts,
-        plan=replace(plan, command_line=inventory.command_line, keeps_release=request.keeps_release),
+        plan=replace(
+            plan,
+            command_line=inventory.command_line,
+            keeps_release=request.keeps_release,
+            has_own_database=_has_own_database(inventory),
+        ),
         settings=settings,
         unfinished=last if last and last.open else None,
-        marker=left_out.Marker(inventory, connections, actions, plan, host_settings),
+        host_settings=host_settings,
         known=known,
     )
 
@@ -226,13 +220,17 @@ def _deploy_settings(
     settings = settings_of(inventory, options)
     # Every host has memory for two releases, and the cluster's database has connections for two on every
     # host (config/shape.py). The limit of another database is unknown.
-    if inventory.hosts("databases") and inventory.application_name not in inventory.with_own_database:
+    if not _has_own_database(inventory):
         settings = replace(settings, at_once="100%")
     if request.operation == ROLLBACK:  # it must not stop halfway, so it skips the hosts that fail
         return replace(settings, batches="100%", max_failed=NO_LIMIT, bake_seconds=0)
     if "bake" not in options and not any(node.current for node in cluster_facts.nodes.values()):
         return replace(settings, bake_seconds=0)  # no users to watch, and no release to compare with
     return settings
+
+
+def _has_own_database(inventory: Inventory) -> bool:
+    return not inventory.hosts("databases") or inventory.application_name in inventory.with_own_database
 
 
 def _to_send(settings: OwnSettings, request: DeployRequest) -> OwnSettings:

@@ -31,7 +31,6 @@ class Progress:
         self.problems: list[str] = []  # of the release, not of one host
         self.stranded: dict[str, str] = {}  # hosts that could not roll back, with the reason
         self.left_out: list[str] = []  # they catch up when they return
-        self.migrations = list(plan.ran)
 
     def sound(self, hosts: Collection[str]) -> list[str]:
         return [host for host in hosts if host not in self.failed]
@@ -93,7 +92,7 @@ class Progress:
     @property
     def retry(self) -> str:
         """The command that starts this operation again."""
-        return self.command("settings.apply" if self.plan.keeps_release else self.plan.operation)
+        return self.command(self.plan.name)
 
     @property
     def resume(self) -> str:

@@ -20,4 +20,6 @@ class DeployRequest:
     ref: str | None = None  # of the source, instead of the description's
     source: str | None = None  # a directory, instead of the description's
     values: Mapping[str, str | None] | None = None  # settings instead of the project's; None removes one
+    accept_downtime: bool = False
+    accept_data_loss: bool = False
     keeps_release: bool = False  # only the settings change; nothing is built or migrated

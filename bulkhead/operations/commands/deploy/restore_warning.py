@@ -33,4 +33,4 @@ def warnings_of(databases: Collection[HostFacts]) -> list[str]:
     last = (
         f"the last restore drill passed {duration(int(age))} ago" if drills else "no restore drill has passed"
     )
-    return [f"    WARNING: {last}. Test a restore before you migrate: bulkhead db.drill"]
+    return [f"  WARNING: {last}. Test a restore before you migrate: bulkhead db.drill"]

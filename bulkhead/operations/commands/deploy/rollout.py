@@ -3,30 +3,27 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import NoReturn
 
 from bulkhead.cluster.traffic import unix_now
 from bulkhead.config.problem import listed
 from bulkhead.errors import (
     FATAL,
-    CancelledError,
     FailedError,
-    HeldError,
     PartialError,
-    RolledBackError,
-    UnreachableError,
 )
 from bulkhead.node.release.rollout import LEASE_SECONDS
-from bulkhead.node.release.services import PARTS, POOLS
+from bulkhead.node.release.services import PARTS
 from bulkhead.operations.commands.deploy import prune
 from bulkhead.operations.commands.deploy.judge.judge import Judge
+from bulkhead.operations.commands.deploy.left_out import Marker
+from bulkhead.operations.commands.deploy.migrate import Migrator, PauseError
 from bulkhead.operations.commands.deploy.plan import DEPLOY, Batch, DeployPlan, Wave, parts_of
 from bulkhead.operations.commands.deploy.progress import OUTPUT_CHARACTERS, Progress
 from bulkhead.operations.commands.deploy.settings import Settings
-from bulkhead.operations.releases import migrations
+from bulkhead.operations.commands.deploy.undo import Undo
 from bulkhead.operations.skeleton.stop import StoppedError
 from bulkhead.operations.tiers.application.cluster import DeployCluster
 
@@ -45,61 +42,85 @@ class Rollout:
     judge: Judge
     progress: Progress
     stopping: threading.Event
-    # Given the live release and the failed hosts, marks those that have missed it (left_out.py).
-    mark_left_out: Callable[[str, Collection[str]], list[str]]
+    mark_left_out: Marker
+    migrator: Migrator
+    undo: Undo
 
     def run(self) -> None:
         """Returns if all hosts have the release. Otherwise the error describes the cluster's state."""
         progress = self.progress
         try:
-            self._get_ready()
+            self._stage()
+            self._configure()
+            if not self.plan.pauses:
+                self._check_stop()
+                self.migrator.migrate_live()
             with self._leases_renewed():
                 self._switch_or_undo()
             progress.left_out = self.mark_left_out(self.plan.target.id, progress.failed)
             self._require_all_hosts()
             self._run_after()
+            self.migrator.clean_up()
         except StoppedError:
-            self._cancel()
+            self.undo.cancel()
         except FATAL as error:
             error.message += f"\n  Stopped at step {progress.step} of {self.plan.steps}.{progress.failures()}"
-            if progress.started:
+            if progress.started and self.plan.pauses:
+                error.message += (
+                    f"\n  Within {LEASE_SECONDS} s, the hosts serve the release that fits the schema."
+                )
+            elif progress.started:
                 outcome = "undo" if self.plan.is_reversible else "complete"
                 error.message += f"\n  The hosts {outcome} the switch within {LEASE_SECONDS} s."
             error.args = (error.message,)
             raise
 
-    def _get_ready(self) -> None:
-        try:
-            self._stage()
-            self._configure()
-            self._migrate()
-        except UnreachableError as error:  # the one that checks or migrates
-            self.progress.down.add(error.host)
-            raise FailedError(
-                f"{error.message}\n  No host was switched.", hint=f"Restore it, or run: {self.progress.retry}"
-            ) from None
-
     def _switch_or_undo(self) -> None:
         try:
-            for wave in self.plan.waves:
-                self._start(wave)
-                for batch in wave:
-                    self._flip(batch)
-                if wave is not self.plan.waves[-1]:
-                    self._make_room(wave)
+            if self.plan.pauses:
+                self._switch_in_pause()
+            else:
+                self._switch_in_waves()
             self._verify()
             self._finish()
         except StoppedError:
-            self._cancel()
+            self.undo.cancel()
         except FATAL:
             raise
+        except PauseError as error:
+            self.undo.abandon(error)
         except FailedError as error:  # the release could not be judged
             if self.plan.operation != DEPLOY:
                 raise
             self.progress.problems.append(error.message)
-            self._reject()
+            self.undo.reject(holds=self.settings.on_failure == "hold")
         except RejectedError:
-            self._reject()
+            self.undo.reject(holds=self.settings.on_failure == "hold")
+
+    def _switch_in_waves(self) -> None:
+        for wave in self.plan.waves:
+            self._start(wave)
+            for batch in wave:
+                self._flip(batch)
+            if wave is not self.plan.waves[-1]:
+                self._make_room(wave)
+
+    def _switch_in_pause(self) -> None:
+        self._check_stop()
+        progress, servers = self.progress, self.plan.batches[0]
+        self.migrator.migrate_in_pause(self._check_stop)
+        progress.next_step(progress.sound(servers.hosts), "switch the requests")
+        since = unix_now()
+        progress.succeeded(self.migrator.reopen(self.plan.target.id, progress.started))
+        self._require_budget()
+        if not progress.sound(servers.hosts):
+            raise RejectedError
+        self.migrator.end_pause()
+        progress.report(progress.sound(servers.hosts), "switched")
+        for workers in self.plan.batches[1:]:
+            self._flip(workers)
+        self._watch(servers, self._servers(servers.hosts), since)
+        self._require_budget()
 
     @contextmanager
     def _leases_renewed(self) -> Iterator[None]:
@@ -126,14 +147,9 @@ class Rollout:
             self._require_enough_hosts()
 
     def _configure(self) -> None:
-        """Uploads the settings, and checks them on one application server."""
         progress, plan = self.progress, self.plan
-        hosts = progress.succeeded(self.cluster.configure(progress.sound(plan.hosts), plan.target.id))
+        progress.succeeded(self.cluster.configure(progress.sound(plan.hosts), plan.target.id))
         self._require_enough_hosts()
-        servers = [host for host in hosts if plan.nodes[host].has_pools]
-        if servers and plan.operation == DEPLOY:
-            self._check_stop()
-            self.cluster.check(servers[0], plan.target.id, progress.say)
 
     def _require_enough_hosts(self) -> None:
         progress = self.progress
@@ -142,25 +158,6 @@ class Rollout:
                 f"Too many hosts failed, and none was switched:{progress.failures()}",
                 hint=f"Fix the cause, then run: {progress.retry}",
             )
-
-    def _migrate(self) -> None:
-        progress, plan = self.progress, self.plan
-        if not plan.migrate:
-            return
-        self._check_stop()
-        host = progress.sound([*plan.hosts, *plan.nodes])[0]
-        progress.next_step(host, " ".join(plan.migrate))
-        progress.write("migrating", host=host)
-        try:
-            output = self.cluster.migrate(host, plan.target.id).strip()
-        except (*FATAL, UnreachableError):
-            raise
-        except FailedError as error:
-            raise FailedError(f"{error.message}\n  No host was switched.", hint=error.hint) from None
-        for line in migrations.shortened(output):
-            progress.say(f"  {line}")
-        progress.write("migrated", host=host, **migrations.ledger_fields(output))
-        progress.migrations += migrations.that_ran(output)
 
     # --- while both releases run ----------------------------------------------------------------------------
 
@@ -260,7 +257,7 @@ class Rollout:
         if self.plan.operation == DEPLOY and not progress.sound(self.plan.nodes):
             raise RejectedError
         if failed := [host for host in progress.started if host in progress.failed]:
-            self._revert(failed)
+            self.undo.leave_out(failed)
 
     def _check_stop(self) -> None:
         # A switch that cannot be undone completes: its hosts would do that anyway.
@@ -269,17 +266,11 @@ class Rollout:
 
     # --- outcomes -------------------------------------------------------------------------------------------
 
-    def _details(self, *, is_live: bool = True) -> str:
-        """The last lines of every error."""
-        progress, summary = self.progress, self.judge.summary()
-        hosts = progress.not_rolled_back() + progress.out_of_service(is_live=is_live)
-        return f"{hosts}\n  {summary}" if summary else hosts
-
     def _require_all_hosts(self) -> None:
         progress, release = self.progress, self.plan.target.id
         if not progress.failed:
             return
-        details = progress.failures() + self._details()
+        details = progress.failures() + self.undo.details()
         hint = f"Fix the hosts that are up, then run: {progress.resume}"
         if not progress.sound(self.plan.nodes):
             raise FailedError(f"No host has finished its switch to {release}:{details}", hint=hint)
@@ -293,7 +284,8 @@ class Rollout:
         progress.problems += self.judge.still_failing()
         if progress.problems:
             raise PartialError(
-                f"Release {self.plan.target.id} is live, but it fails:{progress.failures()}{self._details()}",
+                f"Release {self.plan.target.id} is live, but it fails:{progress.failures()}"
+                f"{self.undo.details()}",
                 hint="See why with `bulkhead logs --errors`. Then deploy a fix, or a release from "
                 f"`{self.plan.command_line('releases')}`{progress.or_roll_back or '.'}",
             )
@@ -313,94 +305,9 @@ class Rollout:
             progress.reasons({plan.after_on: error})
             raise PartialError(
                 f"Release {plan.target.id} is deployed and stays live, but its `after` command failed:"
-                f"\n  {error.message}{self._details()}",
+                f"\n  {error.message}{self.undo.details()}",
                 hint=f"Fix the cause, then retry it: {progress.resume}",
             ) from None
         for line in output.splitlines():
             progress.say(f"  {line}")
         progress.write("finished", host=plan.after_on, said=output[-OUTPUT_CHARACTERS:])
-
-    def _revert(self, hosts: Sequence[str]) -> None:
-        """Requests go back first, because the old workers may not know the tasks of the new servers."""
-        progress = self.progress
-        fallbacks = {host: self.plan.fallback(host) for host in hosts}
-        serving = {host: release for host, release in fallbacks.items() if host in progress.switched}
-        failures = progress.reasons(self.cluster.revert(serving, [POOLS]))
-        self.judge.switched_back(hosts)
-        others = {host: release for host, release in fallbacks.items() if host not in failures}
-        failures |= progress.reasons(self.cluster.revert(others, PARTS))
-        self.judge.stop_steering()
-        progress.stranded |= failures
-        progress.started = [host for host in progress.started if host not in hosts]
-        progress.switched = [host for host in progress.switched if host not in hosts]
-        for release in filter(None, dict.fromkeys(fallbacks.values())):
-            reverted = [host for host in hosts if fallbacks[host] == release and host not in failures]
-            progress.report(reverted, "rolled back", release)
-
-    def _undo(self, hosts: Sequence[str]) -> None:
-        progress = self.progress
-        self._revert(hosts)
-        if self.plan.live:  # a host that has died meanwhile would return with the failed release
-            progress.left_out = self.mark_left_out(self.plan.live, {*progress.failed, *progress.stranded})
-
-    def _touched(self) -> list[str]:
-        return list(dict.fromkeys((*self.progress.started, *self.plan.switched_earlier)))
-
-    def _reject(self) -> NoReturn:
-        progress = self.progress
-        if self.settings.on_failure == "hold":
-            self._hold()
-        if self.plan.is_reversible:
-            self._roll_back()
-        self._undo(progress.started)
-        raise FailedError(
-            f"Release {self.plan.target.id} failed:{progress.failures()}"
-            f"\n  No host had another release to roll back to.{self._details(is_live=False)}",
-            hint=f"Fix the cause, then run: {progress.retry}",
-        )
-
-    def _roll_back(self) -> NoReturn:
-        progress, hosts = self.progress, self._touched()
-        progress.write("rolling back", nodes=hosts)
-        progress.say(f"Rolling back {listed(hosts)}")
-        self._undo(hosts)
-        if progress.migrations:
-            progress.say("These migrations were not reverted:")
-            for line in migrations.counted(progress.migrations):
-                progress.say(f"  {line}")
-        message = f"Release {self.plan.target.id} failed:{progress.failures()}"
-        failing = [f"\n  The restored release fails too: {line}" for line in self.judge.still_failing()]
-        if failing or progress.not_rolled_back():
-            raise FailedError(
-                f"{message}{''.join(failing)}{self._details(is_live=False)}",
-                hint=f"Fix the cause (see `bulkhead status`), then run: {progress.retry}"
-                f"{progress.or_roll_back}",
-            )
-        raise RolledBackError(
-            f"{message}\n  All switched hosts were rolled back.{self._details(is_live=False)}",
-            hint=f"Fix the cause, then run: {progress.retry}",
-        )
-
-    def _hold(self) -> NoReturn:
-        """Leaves both releases running until the operator decides, except on hosts that cannot serve."""
-        progress = self.progress
-        broken = progress.failed.keys() - progress.rejected
-        self._revert([host for host in progress.started if host in broken])
-        progress.reasons(self.cluster.lease(progress.started, "end"))
-        progress.write("held", nodes=list(progress.switched))
-        raise HeldError(
-            f"Release {self.plan.target.id} failed:{progress.failures()}\n  The deploy is on hold. "
-            f"Switched servers: {listed(progress.switched)}.{self._details(is_live=False)}",
-            hint=f"To continue: {progress.resume}{progress.or_roll_back}",
-        )
-
-    def _cancel(self) -> NoReturn:
-        progress, outcome = self.progress, "This command has switched no host."
-        if progress.started:
-            self._undo(self._touched())
-            outcome = "The switch was undone." if self.plan.is_reversible else "The switch is unfinished."
-        raise CancelledError(
-            f"Stopped (Ctrl-C) at step {progress.step} of {self.plan.steps}. {outcome}"
-            f"{progress.failures()}{self._details(is_live=False)}",
-            hint=f"To continue: {progress.resume}{progress.or_roll_back}",
-        ) from None

@@ -16,7 +16,9 @@ from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.schema import Model, problems_with
 from bulkhead.errors import Error, PartialError, SettingsError, escaped
 from bulkhead.operations.commands.deploy import certificates, left_out, prune
+from bulkhead.operations.commands.deploy.examine import examined, require_consent
 from bulkhead.operations.commands.deploy.judge.judge import Judge
+from bulkhead.operations.commands.deploy.migrate import Migrator
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan
 from bulkhead.operations.commands.deploy.prepare import Preparation, prepare
 from bulkhead.operations.commands.deploy.progress import Progress
@@ -24,6 +26,7 @@ from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.rollout import Rollout
 from bulkhead.operations.commands.deploy.settings import settings_of
 from bulkhead.operations.commands.deploy.timeline import svg
+from bulkhead.operations.commands.deploy.undo import Undo
 from bulkhead.operations.releases.store import live_release
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.stop import stoppable
@@ -72,8 +75,10 @@ def operate(
                 _wrap_up(operation, connections, prepared)
             return
         prepared.require_sound()
+        prepared = examined(prepared, say_line)
         for line in prepared.lines(connections):
             say_line(line)
+        require_consent(prepared.plan, prepared.request)
         if operation.confirm(_question(plan, inventory.environment_name)):
             view = live.View(list(plan.nodes), say=say, as_json=request.as_json)
             _act(operation, connections, actions, prepared, view, began)
@@ -133,7 +138,10 @@ def _act(
         prepared.known.recorded(record),
     ):
         progress = Progress(plan, view, record)
-        rollout = Rollout(plan, settings, prepared.cluster, judge, progress, stopping, prepared.marker)
+        marker = left_out.Marker(prepared.inventory, connections, actions, plan, prepared.host_settings)
+        migrator = Migrator(plan, prepared.cluster, progress, marker, prepared.request.accept_data_loss)
+        undo = Undo(plan, prepared.cluster, judge, progress, marker, migrator)
+        rollout = Rollout(plan, settings, prepared.cluster, judge, progress, stopping, marker, migrator, undo)
         try:
             with view, judge.following(view.say, view.traffic, stopping):
                 rollout.run()

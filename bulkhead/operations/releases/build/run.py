@@ -22,8 +22,6 @@ from bulkhead.operations.releases.build.session import ON_BUILDER, Session
 from bulkhead.operations.releases.build.source import SourceFile
 from bulkhead.operations.releases.known_warnings import BUILD, RELEASE, SOURCE, KnownWarnings
 from bulkhead.operations.releases.manifest import Layer, Manifest, Platform, Release, Say, layer_file
-from bulkhead.operations.releases.migration_risks import risks
-from bulkhead.operations.releases.migrations import is_migration
 from bulkhead.operations.releases.store.local import add, adding, intact_layers, keep_lock, lock_file, stored
 from bulkhead.operations.releases.store.shared import fetch, share
 from bulkhead.status.units import byte_count
@@ -205,9 +203,6 @@ def build(
         [f"BindPaths=/srv/{application.name}/build:/srv/{application.name}/releases"] if shares_host else []
     )
     store, problem = session.store, f"release {release} could not be built"
-    prefix = f"{directory}/" if (directory := order["directory"]) else ""
-    own = {file.path.removeprefix(prefix): file.content for file in files if file.path.startswith(prefix)}
-    migrations = {path: risks(content) for path, content in own.items() if is_migration(path)}
     with adding(store):
         present = intact_layers(store)
         built = session.run("build", request | {"known": list(present)}, problem, files, hidden)
@@ -227,8 +222,6 @@ def build(
             built_on=session.builder.name,
             built_at=time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
             commit=commit,
-            migrations=list(migrations),
-            migration_risks={path: lines for path, lines in migrations.items() if lines},
             lock=lock,
             layers=layers,
         )

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import json
+import operator
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.description.application import Application
 from bulkhead.config.description.background import services_of
 from bulkhead.config.description.own_settings import Settings
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import FATAL, Error, HostError, UnreachableError
+from bulkhead.node.release.services import KINDS
 from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.manifest import Release, Say
 from bulkhead.operations.releases.program import START_DEADLINE_SECONDS, call
@@ -23,8 +26,10 @@ from bulkhead.operations.tiers.app_servers.drain import (
     wait_for_states,
 )
 from bulkhead.operations.tiers.application import checks, live_settings
-from bulkhead.operations.tiers.application.facts import application_hosts
+from bulkhead.operations.tiers.application.facts import application_hosts, listing
 from bulkhead.operations.tiers.application.hosts import Target
+from bulkhead.operations.tiers.application.schema import Schema
+from bulkhead.operations.tiers.load_balancers.site_hold import SiteHold
 from bulkhead.status.outside import public_names
 
 MIGRATE_DEADLINE_SECONDS = 900  # default of the role release
@@ -54,6 +59,8 @@ class DeployCluster(RealPools):
         self._known = known or KnownWarnings()
         # Read here, so that an invalid setting is an error before anything is switched.
         self._switch_seconds, self._migrate_seconds = self._deadlines()
+        self.schema = Schema(inventory, actions, application, self._settings, self._migrate_seconds)
+        self.hold = SiteHold(inventory, connections, application.footprint.suffix)
 
     def send(self, hosts: Sequence[str], say: Say = print) -> Mapping[str, Error | None]:
         """Copies the archive to the hosts. They unpack and verify it; no service changes yet."""
@@ -88,15 +95,9 @@ class DeployCluster(RealPools):
             command_line=self._inventory.command_line,
         )
 
-    def pending_migrations(self, host: str, release: str) -> list[str] | None:
-        """As Django reports them, for a release that the host has. None if it cannot."""
-        return self.load_settings(host, release, migrations=True).get("migrations")
-
-    def load_settings(
-        self, host: str, release: str, *, migrations: bool = False, trials: bool = False
-    ) -> dict[str, list[Any]]:
+    def load_settings(self, host: str, release: str, *, trials: bool = False) -> dict[str, list[Any]]:
         """The `problems` and `variables` of the settings, through each entry point that a pool uses. Also
-        the `migrations` and `trials` that are asked for."""
+        the `trials`, if they are asked for."""
         application, inventory = self._application, self._inventory
         servers, workers = application_hosts(inventory, application)
         cluster = {
@@ -104,8 +105,7 @@ class DeployCluster(RealPools):
             "host_count": len({host.name for host in (*servers, *workers)}),
             "has_workers": bool(application.queues or application.processes),
         }
-        extras: dict[str, object] = {"migrations": True} if migrations else {}
-        extras |= {"trials": application.celery} if trials else {}
+        extras: dict[str, object] = {"trials": application.celery} if trials else {}
         results: dict[str, list[Any]] = {}
         problems, variables = [], set()
         for interface in sorted({pool.interface for pool in application.http_pools.values()}):
@@ -125,9 +125,6 @@ class DeployCluster(RealPools):
             extras = {}  # once is enough
         return {"problems": problems, "variables": sorted(variables), **results}
 
-    def migrate(self, host: str, release: str) -> str:
-        return self._call(host, f"migrate {release}", self._migrate_seconds[host])
-
     def after(self, host: str, release: str, command: Sequence[str]) -> str:
         return self._call(host, f"after {release} {shlex.join(command)}", self._migrate_seconds[host])
 
@@ -145,8 +142,34 @@ class DeployCluster(RealPools):
 
         return self._step({host: arguments(host) for host in parts})
 
-    def flip(self, hosts: Sequence[str], release: str, part: str) -> Results:
-        return self._step(dict.fromkeys(hosts, ("flip", release, "--only", part)))
+    def flip(self, hosts: Sequence[str], release: str, *parts: str) -> Results:
+        return self._step(dict.fromkeys(hosts, ("flip", release, "--only", *parts)))
+
+    def pause(self, hosts: Sequence[str], release: str, *, is_return: bool) -> Results:
+        """Loads the release behind closed gates, and stops all background work once that has finished."""
+        arguments = ["pause", release, self.schema.entry, *["--return"] * is_return]
+        longest = max((timer.timeout_seconds for timer in self._application.timers.values()), default=0)
+        return self._step(dict.fromkeys(hosts, arguments), extra_seconds=longest)
+
+    def close(self, hosts: Sequence[str], release: str) -> Results:
+        return self._step(dict.fromkeys(hosts, ("close", release)))
+
+    def reopen(self, hosts: Sequence[str], release: str) -> Results:
+        return self._step(dict.fromkeys(hosts, ("reopen", release)))
+
+    def wait_stopped(self, hosts: Sequence[str]) -> list[str]:
+        """Returns those that respond, and still run the application after the deadline of a switch."""
+
+        def runs(host: Host) -> bool:
+            services = listing(self._connections, host)
+            return any(state["running"] for kind in KINDS for state in services[kind].values())
+
+        def running() -> list[str]:
+            results = self._connections.map_hosts(map(self._inventory.host, hosts), runs)
+            return [host for host, result in results.items() if result is True]
+
+        seconds = max(self._switch_seconds.values())
+        return poll_until(running, operator.not_, seconds=seconds, poll_seconds=1)
 
     def wait_in_service(self, hosts: Sequence[str]) -> Mapping[str, str]:
         """Returns the reason for each server that some load balancer does not route to."""
@@ -173,11 +196,11 @@ class DeployCluster(RealPools):
             lambda host: self._call(host.name, f"lease {change}", LEASE_TIMEOUT_SECONDS),
         )
 
-    def _step(self, arguments: Mapping[str, Sequence[str]]) -> Results:
+    def _step(self, arguments: Mapping[str, Sequence[str]], extra_seconds: int = 0) -> Results:
         return self._connections.map_hosts(
             map(self._inventory.host, arguments),
             lambda host: self._call(
-                host.name, shlex.join(arguments[host.name]), self._switch_seconds[host.name]
+                host.name, shlex.join(arguments[host.name]), self._switch_seconds[host.name] + extra_seconds
             ),
         )
 

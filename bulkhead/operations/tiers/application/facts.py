@@ -146,6 +146,7 @@ def node_of(
         missed=missed,
         unfinished=rollout.get("release"),
         settles_on=rollout.get("fallback") or rollout.get("release"),
+        is_paused=bool(rollout.get("paused")),
     )
 
 

@@ -28,6 +28,7 @@ class AppNode:
     missed: str | None = None  # the live release, until this host has caught up with it
     unfinished: str | None = None  # the release of a switch that it has not finished
     settles_on: str | None = None  # the release that it runs if nobody does
+    is_paused: bool = False  # in that switch, for a migration
     reserve_bytes: int = 0  # of free_bytes, which releases must leave
 
     @property
@@ -37,7 +38,7 @@ class AppNode:
 
     def settled(self) -> AppNode:
         """The host as it will be when it has ended its unfinished switch, which every deploy does first."""
-        settles = self.settles_on in self.sha256 and not self.missed
+        settles = self.settles_on in self.sha256 and not (self.missed or self.is_paused)
         return replace(self, current=self.settles_on) if settles else self
 
 
