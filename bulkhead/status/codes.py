@@ -106,6 +106,8 @@ class Code(Enum):
     release_mismatch = WARNING, APP, "Application servers run different releases"
 
     database_login_refused = CRITICAL, DB, "PostgreSQL refuses the application's login"
+    database_session_blocking = WARNING, DB, "A long transaction holds a lock that other sessions wait for"
+    database_cleanup_pending = NOTICE, DB, "The schema keeps defaults, columns or tables for older releases"
     postgres_split_brain = CRITICAL, DB, "Split-brain: PostgreSQL has several primaries"
     postgres_no_primary = CRITICAL, DB, "There is no primary, for an unknown reason"
     postgres_no_primary_election = CRITICAL, DB, "There is no primary until a standby takes over"

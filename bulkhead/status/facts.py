@@ -52,7 +52,7 @@ EVERYWHERE = ("units", "disks", "certificates", "version", "fence")
 
 # An additional application has these of its own, besides its logins.
 OF_APPLICATION = {
-    *("units", "release", "busy", "cache", "maintenance_mode", "operations"),
+    *("units", "release", "busy", "cache", "maintenance_mode", "operations", "activity"),
     *TIERS["brokers"].facts,
     *(tier.login for tier in TIERS.values()),
 }
@@ -62,6 +62,7 @@ _APPLICATION_FIELDS = (
     "cache",
     "maintenance_mode",
     "operations",
+    "activity",
     "broker",
     "critical",
     "metrics",

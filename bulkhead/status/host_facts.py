@@ -61,6 +61,37 @@ class Operations:
 
 
 @dataclass(frozen=True)
+class Blocker:
+    """A database session that others wait for."""
+
+    pid: int
+    user: str
+    program: str  # its application_name
+    state: str
+    command: str  # the first keyword of its last statement; the rest may have users' data
+    seconds: int  # since its transaction started
+    blocked: int  # sessions, also those that wait behind another
+    tables: Sequence[str]  # that they wait for, as far as PostgreSQL reports them
+
+
+@dataclass(frozen=True)
+class PendingCleanup:
+    """A row of the table `bulkhead_pending`."""
+
+    description: str
+    migration: str
+    created: str
+
+
+@dataclass(frozen=True)
+class Activity:
+    """In the application's database, on the primary."""
+
+    blockers: tuple[Blocker, ...] = ()
+    pending: tuple[PendingCleanup, ...] = ()
+
+
+@dataclass(frozen=True)
 class TimerState:
     waits: bool  # for its next due time
     runs: bool  # its command runs on this host
@@ -160,6 +191,7 @@ class HostFacts:
     memory: tuple[MemoryUse, ...] = ()
     uploads_journal: bool | None = None  # collected only where the inventory enables it
     filer_pair: FilerState | None = None
+    activity: Activity | None = None
 
     @property
     def outdated(self) -> bool:

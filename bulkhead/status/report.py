@@ -15,7 +15,7 @@ from bulkhead.status import (
     pools,
     volume_backups,
 )
-from bulkhead.status.host_facts import MemoryUse, Updates
+from bulkhead.status.host_facts import Blocker, MemoryUse, PendingCleanup, Updates
 from bulkhead.status.judge import Finding
 from bulkhead.status.tiers.app_servers.traffic import PoolTraffic
 from bulkhead.status.tiers.brokers import members as brokers
@@ -38,6 +38,8 @@ OF_APPLICATION = (
     "processes",
     "timers",
     "caches",
+    "blockers",
+    "pending_cleanup",
 )
 # The released names of fields in `--json`.
 JSON_NAMES = {"is_healthy": "well", "verified": "proven"}
@@ -123,6 +125,8 @@ class View:
     applications: Mapping[str, View] = field(default_factory=dict)  # by name, if the cluster has several
     memory: tuple[MemoryUse, ...] = ()
     filers: tuple[Filer, ...] = ()
+    blockers: tuple[Blocker, ...] = ()
+    pending_cleanup: tuple[PendingCleanup, ...] = ()
 
     @property
     def exit_code(self) -> int:

@@ -43,6 +43,7 @@ NO_ALERT = {
         Code.server_state_mismatch,
         Code.pool_release_outdated,
         Code.postgres_replica_misrouted,
+        Code.database_session_blocking,
     ),
 }
 # Rules of Alertmanager, not problems.

@@ -10,6 +10,7 @@ from bulkhead.cluster import etcd, history, lock, patroni
 from bulkhead.cluster.backups import parse as parse_backups
 from bulkhead.config.logins import operator_logins
 from bulkhead.node.databases import probe
+from bulkhead.node.databases.activity import activity as read_activity
 from bulkhead.node.databases.login import database_login
 from bulkhead.status import volume_backups
 from bulkhead.status.codes import Code
@@ -17,10 +18,8 @@ from bulkhead.status.host_facts import Etcd, EtcdMember, Operations, parse_etcd_
 from bulkhead.status.judge import Judge
 from bulkhead.status.pools import Pool, Seen, in_roles, misplaced, pool_of
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
-from bulkhead.status.tiers.databases import backups, members, screen
+from bulkhead.status.tiers.databases import activity, backups, members, screen
 from bulkhead.status.tiers.databases.members import PGBOUNCER, leader_of, streams
-
-# On databases, if the application's description asks for it.
 
 
 def _etcd(report: Mapping[str, Any], members: tuple[EtcdMember, ...] | None) -> Etcd:
@@ -81,6 +80,10 @@ def _request(request: Request) -> None:
         request.secrets[etcd.LOGIN] = operator_logins(request.host, etcd.LOGIN)
         if request.inventory.application.get("pooling"):
             request.services.append(PGBOUNCER)
+        name = request.inventory.application.get("name")
+        if name and name not in request.inventory.with_own_database:
+            request.parts.append(read_activity)
+            request.settings["database"] = name
 
 
 def _parse(response: Response) -> Fields:
@@ -90,6 +93,7 @@ def _parse(response: Response) -> Fields:
         "etcd": parsed("etcd", lambda report: _etcd(report, parsed("etcd_members", parse_etcd_members))),
         "backups": parsed("backups", parse_backups),
         "operations": parsed("operations", lambda report: _operations(report, response.suffix)),
+        "activity": parsed("activity", activity.parse),
     }
 
 
@@ -99,6 +103,7 @@ def _check(judge: Judge) -> Fields:
         "database": members.database(judge),
         "backups": backups.view(judge),
         "volume_backups": volume_backups.view(judge),
+        **activity.check(judge),
     }
 
 
