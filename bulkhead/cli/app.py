@@ -26,12 +26,19 @@ def inspect(_context: Context, where: str, ref: str | None = None, directory: st
     command="The program and its arguments.",
     host="Host to run it on. Default: the first reachable one.",
     app=ONE,
+    release="ID of a release on the hosts. Default: the live one, or else the newest.",
 )
-def run(_context: Context, command: str, host: str | None = None, app: str | None = None) -> int:
+def run(
+    _context: Context,
+    command: str,
+    host: str | None = None,
+    app: str | None = None,
+    release: str | None = None,
+) -> int:
     """Run a command on a host, with the application's settings."""
     from bulkhead.operations.commands.app_run import operate
 
-    return operate(command, host, select=one(app))
+    return operate(command, host, release=release, select=one(app))
 
 
 @operation(try_="Also use each file storage, cache and broker once. Sends no mail and no task.", app=ONE)

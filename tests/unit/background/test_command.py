@@ -1,23 +1,35 @@
 """`bulkhead app.run`: which host runs the command, and what ssh gets."""
 
 import contextlib
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_fakes import inventory
+from cluster_fakes import OLDER, RELEASE, inventory
 
 from bulkhead.cluster.connections import Result
 from bulkhead.config.inventory import Host
-from bulkhead.errors import SettingsError, UnreachableError
+from bulkhead.errors import NoReleaseError, RefusedError, SettingsError, UnreachableError
 from bulkhead.operations.commands import app_run
 
 APPLICATION = {"name": "shop", "source": "../shop", "wsgi": "shop.wsgi:application"}
 
 
+def listing(current: str | None, *releases: str) -> dict[str, Any]:
+    """`releases`: the oldest first."""
+    records = {release: {"received": number} for number, release in enumerate(releases)}
+    return {"current": current, "releases": records, "behind": None}
+
+
 @pytest.fixture
-def down(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> set[str]:
+def listings() -> dict[str, Any]:
+    return dict.fromkeys(("app1", "app2"), listing(RELEASE, RELEASE))
+
+
+@pytest.fixture
+def down(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, listings: dict[str, Any]) -> set[str]:
     """Hosts that are unreachable. `ssh` prints its arguments and exits with 5."""
     silent: set[str] = set()
 
@@ -25,7 +37,10 @@ def down(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> set[str]:
         def run(self, host: Host, _command: str, **_options: object) -> Result:
             if host.name in silent:
                 raise UnreachableError(host.name, "no answer")
-            return Result("{}", "", 0)
+            return Result(json.dumps(listings[host.name]), "", 0)
+
+        def map_hosts(self, hosts, function):
+            return {host.name: function(host) for host in hosts}
 
     @contextlib.contextmanager
     def cluster(_select) -> Iterator[Any]:
@@ -54,6 +69,38 @@ def test_command_runs_on_named_host(down: set[str], capfd: pytest.CaptureFixture
         app_run.operate("env", "db1")
     down |= {"app1", "app2"}
     with pytest.raises(UnreachableError, match="app1"):
+        app_run.operate("env")
+
+
+@pytest.mark.usefixtures("down")
+@pytest.mark.parametrize(
+    ("first", "second", "asked", "address", "chosen"),
+    [
+        (listing(RELEASE, OLDER, RELEASE), listing(RELEASE, RELEASE), OLDER, "192.0.2.13", OLDER),
+        (listing(RELEASE, RELEASE), listing(RELEASE, OLDER, RELEASE), OLDER, "192.0.2.14", OLDER),
+        (listing(None, OLDER), listing(None, OLDER, RELEASE), None, "192.0.2.14", RELEASE),
+        (listing(None, RELEASE), listing(OLDER, OLDER), None, "192.0.2.14", None),
+    ],
+)
+def test_command_runs_where_its_release_is(listings, capfd, first, second, asked, address, chosen) -> None:
+    listings |= {"app1": first, "app2": second}
+    app_run.operate("env", release=asked)
+    output = capfd.readouterr()
+    *_, host, remote_command = output.out.splitlines()
+    assert host == address
+    assert remote_command.endswith(f" run --release {chosen} -- env" if chosen else " run env")
+    assert (RELEASE in output.err) == (chosen == RELEASE)
+
+
+@pytest.mark.usefixtures("down")
+def test_missing_release_is_refused(listings) -> None:
+    with pytest.raises(RefusedError, match=OLDER):
+        app_run.operate("env", release=OLDER)
+    listings["app1"] = listing(None, OLDER)
+    with pytest.raises(RefusedError, match="app1"):  # another host has the live release
+        app_run.operate("env", "app1")
+    listings |= dict.fromkeys(listings, listing(None))
+    with pytest.raises(NoReleaseError):
         app_run.operate("env")
 
 
