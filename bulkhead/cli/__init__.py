@@ -120,6 +120,7 @@ COMMANDS = {
         "db.load",
         "db.import",
         "db.copy",
+        "db.cleanup",
     ),
     "Disaster recovery": ("recover", "db.promote"),
     "Uploads and repositories": (

@@ -153,6 +153,23 @@ def load(
         operate(*run, Path(file).expanduser(), backup=not no_backup)
 
 
+@operation(app=ONE, accept_data_loss="Also drop the columns and tables of releases that were rolled back.")
+def cleanup(
+    _context: Context,
+    yes: bool = False,
+    dry_run: bool = False,
+    app: str | None = None,
+    accept_data_loss: bool = False,
+) -> None:
+    """Drop the columns, tables and defaults kept for a rollback."""
+    from bulkhead.operations.commands.databases.cleanup import operate
+
+    with session("db.cleanup", yes, dry_run, select=one(app)) as run:
+        operate(*run, accept_loss=accept_data_loss)
+
+
 collection = Collection(
-    "db", switchover, patch, reinit, backup, import_database, restore, drill, promote, copy, shell, dump, load
+    "db",
+    *(switchover, patch, reinit, backup, import_database, restore, drill, promote),
+    *(copy, shell, dump, load, cleanup),
 )

@@ -81,6 +81,7 @@ EXAMPLES = {
     "converge": "load_balancers --dry-run",
     "dashboard": "--no-browser --port 8080",
     "db.backup": "--full",
+    "db.cleanup": "--dry-run",
     "db.copy": "--from production",
     "db.drill": "db2",
     "db.dump": "shop.dump",

@@ -38,7 +38,7 @@ from bulkhead.terminal import screen
 # Their options are checked before the inventory is read.
 OF_ONE_APPLICATION = (
     *("deploy", "rollback", "releases", "settings", "secrets.set", "settings.import", "uploads.import"),
-    *("app.check", "app.restart", "app.run"),
+    *("app.check", "app.restart", "app.run", "db.cleanup"),
     *("db.copy", "db.dump", "db.import", "db.load", "db.shell", "maintenance.off", "maintenance.on"),
     *("queues", "dead-letters", "dead-letters.discard", "dead-letters.retry", "workers.restart"),
 )

@@ -30,7 +30,7 @@ def test_command_names() -> None:
         "app.add", "app.remove", "app.delete", "app.warnings",
         "app.check", "app.restart", "settings.show", "settings.import", "secrets.set", "secrets.edit",
         "secrets.rekey", "secrets.replace-ca", "db.load", "maintenance.on", "maintenance.off",
-        "environment.add", "ssh", "db.shell", "db.dump",
+        "environment.add", "ssh", "db.shell", "db.dump", "db.cleanup",
         "uploads.import", "settings.set", "settings.unset", "settings.apply",
         "cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies",
         "status", "queues", "ledger", "drill", "deploy", "rollback", "releases", "drain", "undrain",
