@@ -28,6 +28,7 @@ class Request:
     number: int
     sent: float
     failure: str  # its cause
+    seconds: float  # until the response
 
     @property
     def succeeded(self) -> bool:
@@ -48,13 +49,15 @@ class Counts:
     interrupted_jobs: int = 0
     uploads: int = 0
     lost_uploads: int = 0
+    slowest_seconds: float = 0
 
     def __str__(self) -> str:
         failures = "".join(f"\n  {request}" for request in self.failed[:20])
         return (
             f"{len(self.failed)} of {self.requests} requests failed; {self.lost_rows} of {self.rows} rows, "
             f"{self.lost_jobs} of {self.jobs} jobs and {self.lost_uploads} of {self.uploads} uploads "
-            f"were lost; {self.interrupted_jobs} running jobs were interrupted.{failures}"
+            f"were lost; {self.interrupted_jobs} running jobs were interrupted. "
+            f"The slowest request took {self.slowest_seconds:.1f} s.{failures}"
         )
 
 
@@ -89,7 +92,7 @@ class Load:
             sent = time.time()
             method = "GET" if kind == "reads" else "POST"
             _, failure = self._site.attempt(method, PATHS[kind].format(number), address)
-            self._requests.append(Request(kind, number, sent, failure))
+            self._requests.append(Request(kind, number, sent, failure, time.time() - sent))
             if stop.wait(self._pauses[kind]):
                 return
 
@@ -145,6 +148,7 @@ class Load:
         requests = [request for request in everything if request.sent >= started]
         counts.requests = len(requests)
         counts.failed = [request for request in requests if not request.succeeded]
+        counts.slowest_seconds = max(request.seconds for request in requests)
         counts.rows, counts.jobs, counts.uploads = (
             sum(request.kind == kind and request.succeeded for request in requests)
             for kind in ("rows", "jobs", "uploads")

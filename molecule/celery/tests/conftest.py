@@ -23,7 +23,7 @@ def cluster() -> Iterator[Cluster]:
 @pytest.fixture(scope="session")
 def first(cluster: Cluster) -> Release:
     release = cluster.release("first")
-    cluster.program(cluster.workers[0], f"migrate {release.id}")
+    cluster.program(cluster.workers[0], f"migrate {release.id} forge.wsgi:application")
     return release
 
 

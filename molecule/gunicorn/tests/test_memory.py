@@ -79,7 +79,7 @@ def test_deploy_replaces_a_release_that_has_leaked(
     before = status(cluster)
     assert before["example-web"].used_megabytes > leaked
     with cluster.load() as load:
-        cluster.program(f"migrate {second.id}")
+        cluster.program(f"migrate {second.id} example:application")
         cluster.program(f"switch {second.id}")
         cluster.wait_serving(second.id)
     assert load.failures == []

@@ -24,7 +24,7 @@ def hosts() -> Iterator[Hosts]:
 @pytest.fixture(scope="session")
 def first(hosts: Hosts) -> Release:
     release = hosts.release("first")
-    hosts.program(f"migrate {release.id}")
+    hosts.program(f"migrate {release.id} forge.wsgi:application")
     hosts.program(f"switch {release.id}")
     return release
 

@@ -6,8 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 from bulkhead.config import inventory
 from bulkhead.errors import RefusedError
 from tests.health_checked_site import health
-from tests.lab_operator import STATE, bulkhead, container, findings, healthy_status, on, run, status
+from tests.lab_operator import bulkhead, container, findings, healthy_status, on, run, status
 from tests.load import Load
+from tests.ordinary import changes
 from tests.ordinary.visitors import FAILING_SECONDS, clients_at, visitors
 from tests.scenario import only_long
 from tests.sequence.site import PATIENT_SECONDS, Site
@@ -19,26 +20,23 @@ def health_of(host: str) -> int | None:
     return health(inventory.load().host(host).address)
 
 
-def deploy_next_edition() -> int:
-    file = STATE / "journal/edition"
-    edition = int(file.read_text()) + 1
-    file.write_text(f"{edition}\n")
-    bulkhead("deploy", "--yes", "--bake", "0")
-    return edition
-
-
 def editions() -> list[int]:
     site = Site(inventory.load())
     return [site.request("GET", "/", address)["edition"] for address in site.addresses]
 
 
-def test_deploy_and_rollback_fail_no_request(load: Load) -> None:
-    before = editions()
-    with load.counted("deploy and rollback") as counts:
-        edition = deploy_next_edition()
-        assert editions() == [edition] * 3
-        healthy_status()
-        bulkhead("rollback", "--yes")
+def test_deploy_of_a_new_field_and_rollback_fail_no_request(load: Load) -> None:
+    before, original = editions(), changes.save()
+    changes.add_field('models.CharField(default="draft", max_length=20)')
+    edition = changes.commit()
+    try:
+        with load.counted("deploy of a field with a default, and rollback") as counts:
+            bulkhead("deploy", "--yes", "--bake", "0")
+            assert editions() == [edition] * 3
+            assert healthy_status()["pending_cleanup"]
+            bulkhead("rollback", "--yes")
+    finally:
+        changes.checkout(original)  # later tests expect the source of the live release
     assert editions() == before
     assert not counts.failed
 

@@ -44,11 +44,10 @@ def on_database_host(script):
 
 def test_services_are_tried_and_the_plan_has_migrations_of_libraries():
     with appended("settings.py", 'INSTALLED_APPS += ["django.contrib.sites"]\nSITE_ID = 1\n'):
-        assert "libraries are not known" in bulkhead("deploy", "--dry-run")
+        assert "sites.0001_initial" in bulkhead("deploy", "--dry-run")
         output = bulkhead("app.check", "--try")
         assert re.findall(r"works: (\w+)", output) == ["storage", "cache", "broker"]
         assert "example.com" in output
-        assert "new: sites.0001_initial" in bulkhead("deploy", "--dry-run")
 
 
 def test_broken_front_page_is_refused_early_and_reported_once():
