@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import importlib
 from collections.abc import Iterator
 from typing import Any
@@ -39,16 +38,6 @@ def current_site(site: Site) -> Iterator[Finding]:
             "After the deploy, run: bulkhead app.run python manage.py shell -c "
             f'"from django.contrib.sites.models import Site; {update}"',
         )
-
-
-def pending_migrations() -> list[str] | None:
-    """Those of the project and its libraries, in order. None if Django cannot say."""
-    with contextlib.suppress(Exception):
-        executor = importlib.import_module("django.db.migrations.executor").MigrationExecutor(_connection())
-        return [
-            str(migration) for migration, _ in executor.migration_plan(executor.loader.graph.leaf_nodes())
-        ]
-    return None
 
 
 def _connection() -> Any:

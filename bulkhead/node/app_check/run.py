@@ -46,7 +46,7 @@ def findings(settings: Any, reads: Reads, cluster: Mapping[str, Any]) -> Iterato
 
 def main(entry: str, request: Mapping[str, Any]) -> None:
     """`request`: `cluster`, with the last fields of Site, and `secrets`, the names of secret variables.
-    `extras` may ask for the pending `migrations`, and for `trials` of the services."""
+    `extras` may ask for `trials` of the services."""
     extras = request.get("extras") or {}
     secrets = [
         secret for name in request["secrets"] if len(secret := os.getenv(name, "")) >= MIN_SECRET_LENGTH
@@ -65,8 +65,6 @@ def main(entry: str, request: Mapping[str, Any]) -> None:
         rows = findings(settings, reads, request["cluster"]) if settings is not None else ()
         problems = [{name: redacted(field) for name, field in row._asdict().items()} for row in rows]
         result: dict[str, object] = {"problems": problems, "variables": sorted(reads.names)}
-        if "migrations" in extras and settings is not None:
-            result["migrations"] = database.pending_migrations()
         if "trials" in extras:
             tried = trials.results(extras["trials"]) if settings is not None else []
             result["trials"] = [row | {"error": str(redacted(row["error"]))[:300]} for row in tried]

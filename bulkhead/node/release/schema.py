@@ -31,7 +31,10 @@ ANSWER = _LOAD + (
     "request = json.load(sys.stdin)\n"
     "check.print_and_exit(lambda: check.load(sys.argv[1]) and load('schema.commands').answer(request))"
 )
-REVERSE = _LOAD + "check.load(sys.argv[1]) and load('schema.commands').reverse()"
+REVERSE = _LOAD + (
+    "check.load(sys.argv[1]) and load('schema.commands').reverse()\n"
+    "import os; sys.stdout.flush(); os._exit(0)"  # the application may have started threads
+)
 # Any other command may be a script, or a management command that calls `migrate`.
 NO_MIGRATION = re.compile(
     r"(\S*/)?(true|false|echo|exit|sleep|touch|psql|alembic|flask|yoyo|aerich|dbmate|flyway|sqitch)( .*)?"
@@ -76,11 +79,12 @@ def migrate(
             return
         options = application.as_application(node, release)
         # For whatever else the command does. A query that waits for a lock blocks every request behind it.
+        cached = _cached(node, release, options)
         options["env"] = {"PGOPTIONS": "-c lock_timeout=10s", **application.hooked(options["env"])}
         options["env"][gate.VARIABLE] = str(door.directory)
         seconds = node.migrate_deadline_seconds
         is_django = not migrates or may_migrate(command)
-        request = {"migrates": migrates, "paused": paused, "accept_loss": accept_loss}
+        request = {"migrates": migrates, "paused": paused, "accept_loss": accept_loss, **cached}
         shapes = _shapes(node, release, entry, running if is_django else ())
         # It gives up a little earlier, to name the session that blocks it.
         deadline = time.time() + max(seconds - 10, seconds * 0.7)

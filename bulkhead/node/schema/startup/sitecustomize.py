@@ -11,6 +11,7 @@ from types import ModuleType
 from typing import Any
 
 HERE = os.path.dirname(__file__)
+EXECUTOR = "django.db.migrations.executor"
 
 
 def load(name: str) -> ModuleType:
@@ -31,7 +32,7 @@ def load(name: str) -> ModuleType:
 
 class ExecutorFinder:
     def find_spec(self, name: str, path: Any, _target: Any = None) -> ModuleSpec | None:
-        if name != "django.db.migrations.executor":
+        if name != EXECUTOR:
             return None
         spec: Any = PathFinder.find_spec(name, path)
         execute = spec.loader.exec_module
@@ -46,6 +47,8 @@ class ExecutorFinder:
 
 if __name__ == "sitecustomize":
     sys.meta_path.insert(0, ExecutorFinder())
+    if EXECUTOR in sys.modules:  # by a .pth file
+        load("schema.hook").install(sys.modules[EXECUTOR].MigrationExecutor)
     sys.path[:] = [directory for directory in sys.path if directory != HERE]
     if (hidden := PathFinder.find_spec(__name__)) and hidden.loader:  # the application's, or Debian's
         hidden.loader.exec_module(module_from_spec(hidden))
