@@ -24,7 +24,7 @@ def lines(plan: DeployPlan) -> list[str]:
             "the release fits the schema" if schema.way == READY else "it is unknown whether the release fits"
         )
         shown += [f"  {fit}; these later migrations stay applied:", *indented(counted(plan.ran))]
-    if plan.changes_schema and (plan.running or consents(schema)):
+    if (plan.changes_schema and plan.running) or consents(schema):
         shown += way(schema)
     if plan.has_own_database and (plan.changes_schema or (plan.migrate and schema.way == UNKNOWN)):
         shown.append("  no restore point: the database is outside the cluster")
