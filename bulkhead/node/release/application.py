@@ -109,16 +109,6 @@ def check(node: ApplicationHost, release: str, entry: str, request: Mapping[str,
         raise Refusal(f"{entry} does not load, see above")
 
 
-def migrate(node: ApplicationHost, release: str) -> None:
-    """Once per deploy, before the first host switches."""
-    options = as_application(node, release)
-    # A migration that waits for a lock blocks every request behind it, so fail early, before any switch.
-    options["env"] = {"PGOPTIONS": "-c lock_timeout=10s", **options["env"]}
-    complete(
-        node, node.migrate, options, f"{' '.join(node.migrate)} of release {release}", "no host was switched"
-    )
-
-
 def after(node: ApplicationHost, release: str, arguments: Sequence[str]) -> None:
     """Once per deploy, after the last host has switched."""
     options = as_application(node, release)
@@ -149,6 +139,7 @@ def complete(
         stderr=subprocess.PIPE,
         text=True,
         errors="replace",
+        start_new_session=True,  # so that the deadline also stops a script's commands
     ) as process:
         relays = [
             threading.Thread(target=copy, args=streams)
@@ -159,7 +150,7 @@ def complete(
         try:
             while (code := process.poll()) is None:
                 if time.time() > max(started, clock_start()) + node.migrate_deadline_seconds:
-                    process.kill()
+                    os.killpg(process.pid, signal.SIGKILL)
                     raise Refusal(
                         f"{label} took over {node.migrate_deadline_seconds} s and was stopped; {consequence}"
                     )

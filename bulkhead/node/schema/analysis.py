@@ -31,12 +31,8 @@ class Analysis:
     def __init__(
         self, executor: Any, shape: Shape, running: Sequence[Shape | None], migrations: Sequence[Any] | None
     ) -> None:
-        self.executor, self.connection, self.shape, self.running = (
-            executor,
-            executor.connection,
-            shape,
-            running,
-        )
+        self.executor, self.connection = executor, executor.connection
+        self.shape, self.running = shape, running
         self.migrations = migrations or []
         self.record, self.tables = Record(self.connection), catalog.tables(self.connection)
         self.estimate = costs.Estimate(self.connection)

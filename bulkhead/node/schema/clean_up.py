@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
 from django.db import transaction
 
 from bulkhead.node.schema import catalog, locks, reversal
-from bulkhead.node.schema.catalog import Catalog, Table, alter, query
+from bulkhead.node.schema.catalog import RECORD, Catalog, Table, alter, is_wider, query
 from bulkhead.node.schema.record import DATA, DEFAULT, KEPT, MIGRATION, TYPE, Change, Record
 from bulkhead.node.schema.shape import Shape
 
 LOCK_SECONDS = 20
 UNDO_SECONDS = 2  # an index or a constraint that takes longer to restore would stall the site
+Step = tuple[list[str], Callable[[Record], object]]  # what it drops, and how
 
 
 def clean_up(connection: Any, keep: Sequence[Shape], *, dry_run: bool, accept_loss: bool) -> list[str]:
@@ -25,61 +27,36 @@ def clean_up(connection: Any, keep: Sequence[Shape], *, dry_run: bool, accept_lo
         locks.take_turn(connection)
     record, tables = Record(connection), catalog.tables(connection)
     lacked = [record.lacked_by(shape, tables) for shape in keep]
-    waiter = locks.Waiter(
-        connection, {row.table for row in record.changes}, time.time() + LOCK_SECONDS, retries=True
-    )
-
-    def commit(step: Callable[[Record], None]) -> None:
-        """One transaction for each table, so that no lock is held during the wait for another."""
-
-        def attempt() -> None:
-            with transaction.atomic(connection.alias):
-                step(current := Record(connection))
-                current.save()
-
-        if not dry_run:
-            waiter.run(attempt)
-
-    settled = [row for row in record.changes if not any(row.migration in names for names in lacked)]
-    rolled_back = {row.migration for row in settled if row.is_undone}  # until a deploy has redone them
-    settled = [row for row in settled if row.migration not in rolled_back]
-    due = [
-        row
-        for row in settled
-        if row.kind in (KEPT, DEFAULT) and not any(_needs(shape, row) for shape in keep)
+    steps = [
+        *_settle(record, set.union(*lacked), keep, tables),
+        *_withdraw(record, set.intersection(*lacked), keep, tables, accept_loss=accept_loss),
     ]
-    waiting = {row.migration for row in settled if row.kind in (KEPT, DEFAULT) and row not in due}
-    done = [row for row in settled if row.kind not in (KEPT, DEFAULT) and row.migration not in waiting]
-    # From here on, none of this can be undone.
-    commit(
-        lambda current: current.forget(
-            [row for row in current.changes if row in done and row.kind != MIGRATION]
-        )
-    )
-    for change in due:
-        commit(lambda current, change=change: _finish(current, change, tables))  # type: ignore[misc]
-    commit(lambda current: current.forget([row for row in current.changes if row in done]))
-    lines = [change.text for change in due]
+    locked = {RECORD, *(change.table for change in record.changes)}
+    waiter = locks.Waiter(connection, locked, time.time() + LOCK_SECONDS, retries=True)
 
-    orphans = set.intersection(*lacked)
-    if orphans and not any(reversal.obstacles(record, orphans, shape, tables) for shape in keep):
-        added = reversal.additions(record, orphans)
-        rows = {row.kind for row in record.changes if row.migration in orphans}
-        is_used = any(shape.uses(row.table, row.column) for shape in keep for row in added)
-        filled = (reversal.has_data(connection, tables.get(row.table), row.column) for row in added)
-        abandons = accept_loss or not (DATA in rows or any(filled))
-        if rows <= {MIGRATION, DATA}:  # the schema has no trace of them
-            commit(
-                lambda current: current.forget([row for row in current.changes if row.migration in orphans])
-            )
-        elif not is_used:
-            commit(lambda current: _withdraw(current, orphans, abandons=abandons))
-            lines += [
-                f"{row.text} and its data, from {row.migration}, which was rolled back"
-                for row in added
-                if abandons
-            ]
-    return lines
+    def commit(step: Callable[[Record], object]) -> None:
+        """Each has its own transaction, so that no lock is held during the wait for another."""
+        with transaction.atomic(connection.alias):
+            step(current := Record(connection))
+            current.save()
+
+    for _, step in () if dry_run else steps:
+        waiter.run(partial(commit, step))
+    return [line for lines, _ in steps for line in lines]
+
+
+def _settle(record: Record, lacked: set[str], keep: Sequence[Shape], tables: Catalog) -> Iterator[Step]:
+    """For the migrations that every release has."""
+    unsettled = lacked | {row.migration for row in record.changes if row.is_undone}
+    for change in record.of_kind(KEPT, DEFAULT):
+        if change.migration in unsettled:
+            continue
+        if any(_needs(shape, change) for shape in keep):
+            lacked = lacked | {change.migration}
+        else:
+            yield [change.text], partial(_finish, change=change, tables=tables)
+    if done := [row for row in record.changes if row.migration not in unsettled | lacked]:
+        yield [], partial(_forget, migrations={row.migration for row in done})
 
 
 def _needs(shape: Shape, change: Change) -> bool:
@@ -98,11 +75,33 @@ def _finish(record: Record, change: Change, tables: Catalog) -> None:
     record.forget([row for row in record.changes if row == change])
 
 
-def _withdraw(record: Record, migrations: set[str], *, abandons: bool) -> None:
+def _forget(record: Record, migrations: set[str]) -> None:
+    record.forget([row for row in record.changes if row.migration in migrations])
+
+
+def _withdraw(
+    record: Record, orphans: set[str], keep: Sequence[Shape], tables: Catalog, *, accept_loss: bool
+) -> Iterator[Step]:
+    """For the migrations that no release has any more. Data stays, unless its loss is accepted."""
+    added = reversal.additions(record, orphans)
+    is_used = any(shape.uses(row.table, row.column) for shape in keep for row in added)
+    if not orphans or is_used or any(reversal.obstacles(record, orphans, shape, tables) for shape in keep):
+        return
+    kinds = {row.kind for row in record.changes if row.migration in orphans}
+    filled = (reversal.has_data(record.connection, tables.get(row.table), row.column) for row in added)
+    lines = [f"{row.text}, from {row.migration}, which was rolled back" for row in added]
+    if kinds <= {MIGRATION, DATA}:  # the schema has no trace of them
+        yield [], partial(_forget, migrations=orphans)
+    elif accept_loss:
+        yield lines, partial(reversal.abandon, migrations=orphans)
+    elif any(row.migration in orphans and not row.is_undone for row in record.of_kind(MIGRATION)):
+        is_lossless = DATA not in kinds and not any(filled)
+        yield lines * is_lossless, partial(_undo_briefly, migrations=orphans, abandons=is_lossless)
+
+
+def _undo_briefly(record: Record, migrations: set[str], *, abandons: bool) -> None:
     query(record.connection, f"SET LOCAL statement_timeout = '{UNDO_SECONDS}s'")
-    if abandons:
+    rows = {position: record.changes[position] for position in reversal.undoable(record, migrations)}
+    reversal.turn(record, [p for p, row in rows.items() if row.kind != TYPE or is_wider(row.old, row.new)])
+    if abandons and not reversal.undoable(record, migrations):
         reversal.abandon(record, migrations)
-    else:
-        reversal.turn(
-            record, [p for p in reversal.undoable(record, migrations) if record.changes[p].kind != TYPE]
-        )

@@ -102,6 +102,9 @@ class Deploy:
         locks.take_turn(connection)
         if migrations == [] and not Record(connection).changes:
             return migrate()
+        # So that a statement does not keep its locks after this process is killed. PostgreSQL 13 lacks it.
+        setting = "FROM pg_settings WHERE name = 'client_connection_check_interval'"
+        query(connection, f"SELECT set_config(name, '1s', false) {setting}")
         self.analysis = analysis = Analysis(self.executor, *shapes(connection, self.request), migrations)
         plan = analysis.plan
         if plan.way == UNFIT:
@@ -147,8 +150,6 @@ class Deploy:
             raise Refusal(f"{losses[0]}; nothing was changed; to accept that, add --accept-data-loss")
 
     def await_pause(self) -> None:
-        if gate.read(self.door.progress) == gate.WAITING:  # an earlier `migrate` of this command has waited
-            return
         self.door.progress.write_text(gate.WAITING)
         while not (decision := gate.read(self.door.decision)) and self.door.is_attended():
             time.sleep(gate.POLL_SECONDS)

@@ -137,12 +137,9 @@ class Journal:
             return Change(kind, f"the index {part.name}", name, columns, drop, create)
         change = Change(kinds.CONSTRAINT, f"the constraint {part.name}", name, columns, drop, create)
         is_field_check = part.kind == "c" and part.name.endswith("_check") and len(columns) == 1
+        is_filled = any(table.columns[c].default or self.record.find(kinds.DEFAULT, name, c) for c in columns)
         is_unique = part.kind in "uU" and "NULLS NOT DISTINCT" not in part.definition
-        if (
-            is_field_check
-            or part.kind == "f"
-            or (is_unique and not any(table.columns[c].default for c in columns))
-        ):
+        if is_field_check or part.kind == "f" or (is_unique and not is_filled):
             change.old = "ignores NULL"
         if part.target in tables and " ON DELETE " not in part.definition:
             change.names = [tables[part.target][0]]

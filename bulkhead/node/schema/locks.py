@@ -106,6 +106,7 @@ class Waiter:
                     raise
             else:
                 limit_wait(self.connection, DEFAULT_WAIT_SECONDS)
+                self._show_blocker(None)
                 return result
             holders = self._lasting_holders(min(0.5 * number, 2) if retries else 0)
             has_vacuum = any(holder[3] == "autovacuum" for holder in holders)
@@ -117,8 +118,16 @@ class Waiter:
         deadline = min(self.deadline, time.time() + seconds)
         while any(not holder[-1] for holder in self._holders()):
             if not (strangers := [holder for holder in self._lasting_holders(1) if not holder[-1]]):
-                return
+                break
             self._report(strangers, gives_up=time.time() > deadline)
+        self._show_blocker(None)
+
+    def _show_blocker(self, pid: int | None) -> None:
+        """For `bulkhead status`, which sees no waiting lock between the attempts."""
+        if pid:
+            query(self.connection, f"SET application_name = 'migration waits for {pid:d}'")
+        elif self.reported:
+            query(self.connection, "RESET application_name")
 
     def _holders(self) -> list[Any]:
         return _as_login(self.connection, _HOLDERS, tables=self.tables) if self.tables else []
@@ -142,4 +151,5 @@ class Waiter:
             raise Refusal(f"gave up waiting for {blocker}; {hint}")
         if holders and self.reported != holders[0][1]:
             self.reported = holders[0][1]
+            self._show_blocker(holders[0][0])
             print(f"Waiting for {blocker}. The site keeps serving.", file=sys.stderr, flush=True)

@@ -94,7 +94,10 @@ class Rehearsal(Base):  # type: ignore[misc]
                 self._data_step(app, state, forwards, f"the custom operation {type(operation).__name__}")
             elif not isinstance(operation, migrations.RenameIndex):  # it looks for the real index
                 self.context = app, state
-                operation.database_forwards(app, self, before, state)
+                try:
+                    operation.database_forwards(app, self, before, state)
+                except Exception as error:  # `migrate` has the last word
+                    self._data_step(app, state, "", f"a step that was not analysed ({type(error).__name__})")
                 if isinstance(operation, migrations.RenameModel):
                     self._content_type(app, operation, state)
 
