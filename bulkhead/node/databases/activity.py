@@ -20,15 +20,20 @@ BLOCKING_SECONDS = 5
 OPTIONS = (
     "-c search_path=pg_catalog -c role=none -c standard_conforming_strings=on -c client_encoding=UTF8"
     " -c datestyle=ISO -c timezone=UTC -c default_transaction_isolation=read\\ committed"
-    " -c lock_timeout=100ms -c statement_timeout=2s"
+    " -c lock_timeout=100ms"
 )
 # Only the head of each queue: the sessions behind it block others because they wait themselves.
-# A wait for a table counts at once, because a migration waits briefly and retries. A session that holds an
-# advisory lock outside a transaction does not count: applications elect a leader that way.
+# A wait for a table counts at once, because a migration waits briefly and retries. Between its attempts, its
+# name has the blocker (node/schema/locks.py). A session that holds an advisory lock outside a transaction
+# does not count: applications elect a leader that way.
 BLOCKERS = r"""
     WITH RECURSIVE waits AS MATERIALIZED (
         SELECT pid, unnest(pg_blocking_pids(pid)) AS blocker, waitstart, locktype, relation
         FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE NOT granted AND datname = current_database()
+        UNION ALL
+        SELECT pid, awaited[1]::int, NULL, 'relation', NULL
+        FROM pg_stat_activity, regexp_match(application_name, '^migration waits for (\d{1,9})$') AS awaited
+        WHERE awaited IS NOT NULL AND datname = current_database()
     ), queues (head, pid) AS (
         SELECT blocker, pid FROM waits WHERE blocker NOT IN (SELECT pid FROM waits)
         UNION SELECT head, waits.pid FROM queues JOIN waits ON blocker = queues.pid
@@ -62,10 +67,11 @@ def activity(settings: Settings) -> dict[str, Any] | None:
 
 
 def read(psql: str, environment: Mapping[str, str], user: str | None) -> dict[str, Any] | None:
+    options = f"{OPTIONS} -c statement_timeout={LIMIT.seconds * 1000:.0f}"  # it would outlast a killed psql
     result = capture(
         [psql, "--no-psqlrc", "-qtAw", "--set=ON_ERROR_STOP=1", f"--set=age={BLOCKING_SECONDS} s"],
         input=ON_PRIMARY,
-        env={**environment, "PGOPTIONS": OPTIONS, "PGAPPNAME": "status"},
+        env={**environment, "PGOPTIONS": options, "PGAPPNAME": "status"},
         user=user,
         cwd="/",
         encoding="utf-8",
@@ -77,5 +83,6 @@ def read(psql: str, environment: Mapping[str, str], user: str | None) -> dict[st
     if not blockers:
         return None
     # The blockers matter most while a migration has locked that table too.
-    pending = [] if result.returncode else list(csv.DictReader(io.StringIO(rows), FIELDS))
+    records = () if result.returncode else csv.DictReader(io.StringIO(rows), FIELDS)
+    pending = [record for record in records if record["description"]]  # the others only undo a change
     return {"blockers": json.loads(blockers), "pending": pending}

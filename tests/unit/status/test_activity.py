@@ -21,7 +21,7 @@ from tests.unit.status.test_status import changed, see, shown
 
 RECORD = "CREATE TABLE bulkhead_pending (id serial, description text, migration text, created timestamptz);"
 ROW = """INSERT INTO bulkhead_pending (description, migration, created)
-         VALUES (E'column "a,b"\\né', 'shop.0002', '2027-01-05 21:30+00');"""
+         VALUES (E'column "a,b"\\né', 'shop.0002', '2027-01-05 21:30+00'), ('', 'shop.0002', now());"""
 ITEM = PendingCleanup('column "a,b"\né', "shop.0002", "2027-01-05 21:30:00+00")
 BLOCKER = Blocker(4711, "shop", "psql", "idle in transaction", "UPDATE", 75, 12, ["orders"])
 TRIPWIRE = """CREATE FUNCTION tripwire() RETURNS text IMMUTABLE LANGUAGE plpgsql AS
@@ -41,7 +41,7 @@ class Database:
 
     def session(self, script, state):
         """Returns its process ID once it is in this state."""
-        query = f"SELECT pid FROM pg_stat_activity WHERE application_name = 'report' AND {state}"
+        query = f"SELECT pid FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND {state}"
         before = set(self.sql(query).split())
         command = ["psql", "-qtA", "user=shop dbname=shop application_name=report"]
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.DEVNULL}
@@ -104,6 +104,12 @@ def test_hint_cancels_the_holder_of_a_row(database):
     hint = finding(see(changed("db1", activity=database.parsed())), "database_session_blocking", "db1").hint
     database.sql(shlex.split(shlex.split(hint)[-1])[-1], "postgres")
     wait_until(lambda: database.sql("SELECT id FROM orders") == "3", 60, "the waiting update has run")
+
+
+def test_blocker_of_a_migration_is_named_between_its_attempts(database):
+    head = database.holder("BEGIN; SELECT FROM orders;")
+    database.session(f"SET application_name = 'migration waits for {head}';", "application_name ~ 'waits'")
+    assert [(blocker.pid, blocker.blocked) for blocker in database.parsed().blockers] == [(head, 1)]
 
 
 def test_elected_leader_is_no_blocker(database):
