@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from django.db import DatabaseError, connections
+from django.db import connections
 from django.db.migrations.executor import MigrationExecutor
 
 from bulkhead.node.schema import catalog, costs, reversal
@@ -208,7 +208,7 @@ def _other_databases(default: Any, shape: Shape, running: Sequence[Shape]) -> It
             and connection.settings_dict["HOST"] == default.settings_dict["HOST"]
         ):
             continue
-        with contextlib.suppress(DatabaseError):  # then no migration reaches it either
+        with contextlib.suppress(Exception):  # then no migration reaches it either
             if connection.vendor == "postgresql":
                 connection.settings_dict["OPTIONS"].setdefault("connect_timeout", 5)
                 if query(connection, "SELECT pg_is_in_recovery()")[0][0]:

@@ -63,7 +63,8 @@ def reverse() -> None:
 
 
 def _connection() -> Any:
-    if not apps.ready:
+    if not apps.ready:  # the entry point has failed, and a second attempt shows why
+        apps.loading, apps.app_configs = False, {}
         django.setup()
     connection = connections[DEFAULT_DB_ALIAS]
     if connection.vendor != "postgresql":

@@ -6,12 +6,13 @@ This is stored data. A later version must read every field of Change.
 from __future__ import annotations
 
 import json
+import re
 import secrets
 from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from bulkhead.node.schema.catalog import RECORD, Catalog, query, quote
+from bulkhead.node.schema.catalog import RECORD, Catalog, Table, query, quote
 from bulkhead.node.schema.shape import Shape
 
 MIGRATION = "migration"  # `old`: its parent; `new`: set when it is complete; `names`: those that it replaces
@@ -27,6 +28,9 @@ INDEX = "index"  # created, dropped or renamed
 LOOSER = "looser"  # a change that earlier releases can live with
 DATA = "data"  # `old`: set if the deploy has retired a column or table; `new`: if it has changed the schema
 ASIDE = "bulkhead_kept_"  # starts the name of what had to give up its own
+COLUMN_ACTION = re.compile(
+    r'ALTER TABLE ".+?" ALTER COLUMN ".+?" (SET|DROP) (?:NOT NULL|DEFAULT(.*))', re.DOTALL
+)
 
 
 @dataclass
@@ -148,13 +152,17 @@ class Record:
         if change.kind == RENAME:
             old, new = (change.new, change.old) if change.is_undone else (change.old, change.new)
             return list(self._rename(change.table if change.columns else None, old, new, catalog))
-        table = catalog.get(change.table)
-        if column := table and table.columns.get(change.column or ""):
+        sql = change.undo if change.is_undone else change.redo
+        if column := catalog.get(change.table, Table()).columns.get(change.column or ""):
             if change.kind == TYPE:
                 column.type = change.old if change.is_undone else change.new
-            elif change.kind == REQUIRED:
-                column.not_null = not change.is_undone
-        return [sql] if (sql := change.undo if change.is_undone else change.redo) else []
+            elif action := COLUMN_ACTION.fullmatch(sql):
+                verb, default = action.groups()
+                if default is None:
+                    column.not_null = verb == "SET"
+                else:
+                    column.default = default.strip() or None
+        return [sql] if sql else []
 
     def _rename(self, table: str | None, old: str, new: str, catalog: Catalog) -> Iterator[str]:
         """If something that was added since has the name, the two trade names."""
