@@ -160,7 +160,7 @@ class Analysis:
     def _plan_migrations(self) -> None:
         earlier = {name: Table(table.oid, dict(table.columns)) for name, table in self.tables.items()}
         started = time.monotonic()
-        is_first = not self.running and not self.record.changes
+        is_first = not self.running and not self.executor.loader.applied_migrations
         self.rehearsal = rehearsal = rehearse(
             self.executor, [] if is_first else self.migrations, self.tables, self.estimate
         )

@@ -33,12 +33,13 @@ class KeepingEditor(Base):  # type: ignore[misc]
     def execute(self, sql: Any, params: Any = ()) -> None:
         execute = super().execute
         if not self.waiter or self.collect_sql:
-            return execute(sql, params)  # type: ignore[no-any-return]
+            execute(sql, params)
+            return
         if index := CONCURRENT_INDEX.search(str(sql)):  # an interrupted build leaves an invalid index
             invalid = "SELECT 1 FROM pg_index WHERE indexrelid = to_regclass(%s) AND NOT indisvalid"
             if "CREATE" in str(sql).upper() and query(self.connection, invalid, [index[1]]):
                 self.execute(f"DROP INDEX CONCURRENTLY {index[1]}", None)
-        return self.waiter.run(lambda: execute(sql, params), blocks_others=not index)
+        self.waiter.run(lambda: execute(sql, params), blocks_others=not index)
 
     def create_model(self, model: Any) -> None:
         table = stored(model._meta.db_table)
