@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Any, NamedTuple
@@ -75,10 +76,11 @@ def check(connection: Any, conversions: Iterable[Conversion]) -> tuple[list[str]
         count = f"SELECT count(*) FROM {quote(table)} WHERE "
         try:
             _limited(connection, f"SELECT count({value}::{new}) FROM {quote(table)}")
-            is_parsed = TEXT.fullmatch(old) and not TEXT.fullmatch(new)  # only its spelling changes
-            if not is_parsed and (
-                cut := _limited(connection, f"{count}{value}::{new}::{old}::text <> {value}::text")
-            ):
+            is_cut = f"{value}::{new}::{old}::text <> {value}::text"
+            if TEXT.fullmatch(old) and not TEXT.fullmatch(new):  # another spelling is no loss
+                unlimited = "timestamp" if new == "date" else re.sub(r"\(.*\)", "", new)
+                is_cut = f"{value}::{new} <> {value}::{unlimited}"
+            if cut := _limited(connection, count + is_cut):
                 losses.append(f"{migration} cuts {cut:,} value{'s' * (cut > 1)} of {subject} to {new}")
         except DatabaseError as error:
             if sqlstate(error) == "57014":
