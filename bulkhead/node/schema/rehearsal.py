@@ -165,14 +165,13 @@ class Rehearsal(Base):  # type: ignore[misc]
             self._target(field)
             default = None
             if table.columns.setdefault(column, Column(type_)).is_used:
-                blanks = (
-                    value for pattern, value in BLANKS if not field.null and re.fullmatch(pattern, type_)
-                )
+                is_optional = field.null and not table.columns[column].not_null  # for the running release too
+                blanks = (sql for pattern, sql in BLANKS if not is_optional and re.fullmatch(pattern, type_))
                 default = self._lasting_default(field, next(blanks, None)) or ""
                 if field.primary_key:
                     default = None
                     self._pause(True, f"removes the primary key {name}.{column}")
-                elif not (default or field.null or self._fills_itself(field)):
+                elif not (default or is_optional or self._fills_itself(field)):
                     reason = f"removes {name}.{column}, and the running release needs a value there"
                     self.reasons.append((f"{self.migration} {reason}", table))
             self._remove(table.columns, name, column, default)
