@@ -189,7 +189,7 @@ def test_every_test_of_a_scenario_is_in_a_step():
     def listed(*names):
         return set(subprocess.check_output([ROOT / "scripts/prove", "--list", *names], text=True).split())
 
-    expected = {"unit", "upgrade"}
+    expected = {"unit", "schema", "upgrade"}
     for scenario in (file.parent for file in ROOT.glob("molecule/*/molecule.yml")):
         source = "".join(file.read_text() for file in scenario.glob("tests/*.py"))
         marks = re.findall(r'mark.step\((?:name="(\w+)")?', source)
