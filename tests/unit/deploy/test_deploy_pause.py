@@ -102,7 +102,7 @@ def test_yes_is_no_consent(cluster, cost, option):
 def test_rollback_to_an_unfit_release_is_refused(cluster, reversal):
     cluster.database.reversal = reversal
     cluster.succeeds("deploy")
-    cluster.fails("rollback", 3)
+    assert ("--accept-data-loss" in cluster.fails("rollback", 3).hint) == (reversal == LOSSY)
     assert serves(cluster, NEW)
 
 

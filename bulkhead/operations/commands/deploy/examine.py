@@ -103,11 +103,11 @@ def _require_possible(plan: DeployPlan, prepared: Preparation) -> None:
         raise RefusedError("A migration is still running.", hint="To see its session, run: bulkhead status")
     if plan.schema.way == UNFIT:
         unfit = f"Release {plan.target.id} does not fit the database's schema:"
-        raise RefusedError(
-            "\n".join([unfit, *schema_text.indented(plan.schema.reasons)]),
-            hint="Deploy a release that does, or restore the database to the time before the migration, "
-            "which `bulkhead ledger` shows.",
-        )
+        hint = "Deploy a release that fits."
+        if prepared.restore_point:
+            restore = plan.command_line("db.restore", "--to", prepared.restore_point)
+            hint += f" Or first discard every write since the migration: {restore}"
+        raise RefusedError("\n".join([unfit, *schema_text.indented(plan.schema.reasons)]), hint=hint)
     if plan.pauses and (silent := list(prepared.facts.silent)):
         skip = ",".join([*prepared.skipped, *silent])
         raise RefusedError(

@@ -47,6 +47,7 @@ class Preparation:
     unfinished: history.Left | None  # the interrupted operation that this one follows
     host_settings: Mapping[str, OwnSettings]  # also of skipped hosts
     known: KnownWarnings
+    restore_point: str  # before the migrations that have run since the target was live
 
     @property
     def nothing_to_do(self) -> bool:
@@ -176,6 +177,7 @@ def prepare(
         unfinished=last if last and last.open else None,
         host_settings=host_settings,
         known=known,
+        restore_point=resume.restore_point(operations, target.id),
     )
 
 

@@ -32,14 +32,23 @@ def last_command(
 
 def ran_since(operations: Sequence[Sequence[Entry]], release: str | None) -> list[str]:
     """Returns the migrations applied since this release was last live; with None, since any release was."""
-    ran: list[str] = []
+    return [line for entry in _migrated_since(operations, release) for line in in_entry(entry)]
+
+
+def restore_point(operations: Sequence[Sequence[Entry]], release: str) -> str:
+    """Returns the last time at which the database had no later migration than this release, or ""."""
+    points = (entry.get("restore_point") for entry in _migrated_since(operations, release))
+    has_served = any(entries[0].get("release") == release for entries in operations)
+    return str(next(filter(None, points), "")) if has_served else ""
+
+
+def _migrated_since(operations: Sequence[Sequence[Entry]], release: str | None) -> list[Entry]:
+    migrated: list[Entry] = []
     for entries in operations:
-        for entry in entries:
-            if entry["event"] == "migrated":
-                ran += in_entry(entry)
+        migrated += [entry for entry in entries if entry["event"] == "migrated"]
         if entries[-1].get("result") in SERVED and entries[0]["operation"] in (DEPLOY, ROLLBACK):
-            ran = ran if release not in (None, entries[0].get("release")) else []
-    return ran
+            migrated = migrated if release not in (None, entries[0].get("release")) else []
+    return migrated
 
 
 def unfinished(operations: Sequence[Sequence[Entry]]) -> set[str]:
