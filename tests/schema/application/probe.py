@@ -104,7 +104,7 @@ class Rows:
                 continue
             if not field.is_relation:
                 if self.is_full or not field.has_default() or is_unique(field):
-                    setattr(row, field.attname, value(field))
+                    row.__dict__[field.attname] = value(field)  # an ImageField would open the file
             elif not field.remote_field.parent_link:
                 setattr(row, field.name, self.insert(field.related_model, path, created))
         created.append(row)
@@ -153,5 +153,5 @@ def rolled_back():
 def attempt(errors, what):
     try:
         yield
-    except (Error, AssertionError) as error:
-        errors.append(f"{what}: {str(error).splitlines()[0]}")
+    except Exception as error:
+        errors.append(f"{what}: {error!r:.200}")

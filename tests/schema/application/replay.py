@@ -36,6 +36,7 @@ def configure(apps):
         DATABASES={"default": database | {"ENGINE": "django.db.backends.postgresql"}},
         MIDDLEWARE=["allauth.account.middleware.AccountMiddleware"],
         DEFAULT_AUTO_FIELD="django.db.models.AutoField",
+        PASSWORD_HASHERS=["django.contrib.auth.hashers.MD5PasswordHasher"],  # a field of OAuth hashes
         SECRET_KEY="test",
         STATIC_URL="/static/",
         USE_TZ=True,
