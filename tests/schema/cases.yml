@@ -97,6 +97,9 @@ make a field optional and remove it in the same deploy:
 remove a unique field with a default:
   - given: ['AlterField("item", "note", CharField(max_length=50, default="none", unique=True))']
   - {deploy: ['RemoveField("item", "note")'], way: [live, pause]}
+remove a field that SQL has made unique:
+  - given: ['RunSQL("CREATE UNIQUE INDEX one_name ON shop_item (lower(name))")']
+  - {deploy: ['RemoveField("item", "name")'], way: [live, pause]}
 remove a field that a check requires:
   - given: ['AddConstraint("item", Check("positive", price__gt=0))']
   - {deploy: ['RemoveConstraint("item", "positive"), RemoveField("item", "price")'], way: [live, pause]}

@@ -13,7 +13,7 @@ from django.db import migrations, models, router
 from django.utils import timezone
 
 from bulkhead.node.schema import costs
-from bulkhead.node.schema.catalog import Catalog, Column, Table, is_relabelled, normal, stored
+from bulkhead.node.schema.catalog import Catalog, Column, Table, is_relabelled, normal, parts, stored
 from bulkhead.node.schema.record import DATA, NEEDED, Change, label
 
 if TYPE_CHECKING:
@@ -168,6 +168,8 @@ class Rehearsal(Base):  # type: ignore[misc]
                 is_optional = field.null and not table.columns[column].not_null  # for the running release too
                 blanks = (sql for pattern, sql in BLANKS if not is_optional and re.fullmatch(pattern, type_))
                 default = self._lasting_default(field, next(blanks, None)) or ""
+                if self._is_unique(table, column):  # so a constant would fail the second insert
+                    default = ""
                 if field.primary_key:
                     default = None
                     self._pause(True, f"removes the primary key {name}.{column}")
@@ -295,6 +297,11 @@ class Rehearsal(Base):  # type: ignore[misc]
             del named[column or table]
         else:
             self.kept.append(label(table, column))
+
+    def _is_unique(self, table: Table, column: str) -> bool:
+        """Also by an index that the field does not declare, such as one on lower(column)."""
+        keys = (part for part in parts(self.connection) if part.table == table.oid and part.kind in "uUx")
+        return any(set(key.numbers) - {0} == {table.columns[column].number} for key in keys)
 
     def _fills_itself(self, field: Any) -> bool:
         if has_db_default(field):
