@@ -33,7 +33,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from bulkhead.config import inventory
-from bulkhead.config.applications import PASSWORD
+from bulkhead.config.applications import PASSWORD, SITE_PASSWORD
 from bulkhead.config.description.application import parse
 from bulkhead.config.footprint import Footprint
 from bulkhead.config.logins import LOGIN_SUFFIX, PREVIOUS
@@ -75,6 +75,8 @@ def complete(
             hint=f"Write each secret below it, as `NAME: value`: {listed(application_secrets)}.",
         )
     for secret in SECRETS:
+        if secret.name == "pki_ca_key" and full.get("pki_second_ca_key"):
+            continue  # lost, and being replaced (`secrets.recover`)
         if not full.get(secret.name):
             full[secret.name] = _GENERATORS[secret.kind](full, environment)
     if suffix and not full.get(password := Footprint.of_suffix(suffix).identifier(PASSWORD)):
@@ -217,6 +219,8 @@ def make(path: Path, *, vault: bool) -> list[str]:
         )  # a lab calls no service
         names = [name for name in application.secrets if name not in supplied]
         full = complete(full, own.environment_name, names, own.suffix)
+        if own.variables.get("site_login") and not full.get(name := own.footprint.identifier(SITE_PASSWORD)):
+            full[name] = random_text(PASSWORD_LENGTH)
     if not file.text:
         write(path, full, vault=vault or file.is_vault)
     elif full != present or (vault and not file.is_vault and not file.has_encrypted_values):

@@ -6,6 +6,7 @@ import itertools
 import json
 import threading
 import time
+from base64 import b64encode
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -37,6 +38,9 @@ class Site:
             "Cookie": f"csrftoken={CSRF_TOKEN}",
             "X-CSRFToken": CSRF_TOKEN,
         }
+        if login := inventory.variables.get("site_login"):
+            credentials = f"{login['user']}:{inventory.variables['site_password']}"
+            self._headers["Authorization"] = f"Basic {b64encode(credentials.encode()).decode()}"
         self._context = client_context(inventory)
 
     def request(self, method: str, path: str, address: str) -> Any:

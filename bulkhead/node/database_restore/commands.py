@@ -4,6 +4,8 @@
     database-restore source TIME    the repository, backup and timeline for a time or for `end`, as JSON
     database-restore survey         how far this member and the archive reach, as JSON
     database-restore archive        archives all WAL up to now (on the primary)
+    database-restore read-ids       locks clients out, and prints the sequences' values (on the primary)
+    database-restore keep-ids ID    stores that output for the restore with this id
     database-restore finish-stop    waits until PostgreSQL has stopped, and archives its last WAL
     database-restore begin KIND --id ID --target TIME --backup LABEL --timeline N [--repository N] [--fence]
     database-restore status KIND    the requested restore and its progress, as JSON
@@ -36,7 +38,7 @@ from datetime import datetime
 from typing import Any
 
 from bulkhead.node import launch
-from bulkhead.node.database_restore import bootstrap, catalog, drill, host, recovery, survivor
+from bulkhead.node.database_restore import bootstrap, catalog, drill, host, ids, recovery, survivor
 from bulkhead.node.database_restore.patroni_state import forget
 from bulkhead.node.database_restore.place import (
     CLUSTER,
@@ -64,7 +66,10 @@ EXPECTED = (
     EtcdError,
     subprocess.SubprocessError,
 )
-SIMPLE = ("look", "source", "survey", "archive", "finish-stop", "discard", "forget", "may-bootstrap", "adopt")
+SIMPLE = (
+    *("look", "source", "survey", "archive", "read-ids", "keep-ids", "finish-stop"),
+    *("discard", "forget", "may-bootstrap", "adopt"),
+)
 
 
 def begin(place: Place, order: RestoreOrder) -> int:
@@ -100,6 +105,7 @@ def run(place: Place, order: RestoreOrder) -> int:
                 return 0
             if order.backup != NO_BACKUP:
                 result |= reconcile(place)
+            ids.advance(place, order)
         recovery.remove_recovery_settings(place)
         _join_archive(place, order)
         place.note(phase="recovered", **result)
@@ -197,6 +203,7 @@ def main(arguments: list[str]) -> int:
     for action in SIMPLE:
         actions.add_parser(action)
     actions.choices["source"].add_argument("target")
+    actions.choices["keep-ids"].add_argument("id")
     actions.choices["forget"].add_argument("--exclusive", action="store_true")
     actions.choices["discard"].add_argument("--force", action="store_true")
     actions.choices["may-bootstrap"].add_argument("--all-empty", action="store_true")
@@ -262,6 +269,10 @@ def _simple(options: argparse.Namespace) -> int:
                 print(json.dumps(survivor.survey(place)))
             case "archive":
                 host.archive(place)
+            case "read-ids":
+                print(ids.read(place))
+            case "keep-ids":
+                ids.keep(place, options.id, sys.stdin.read())
             case "finish-stop":
                 host.finish_stop(place)
             case "discard":

@@ -9,14 +9,16 @@ import json
 import os
 import shutil
 import sys
-import threading
+import time
 from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import psycopg2
 from psycopg2 import sql
 
+from bulkhead.node.databases import sequences
 from bulkhead.node.disks.budget import reserve_bytes
 from bulkhead.node.files import replace
 
@@ -59,6 +61,12 @@ _COLLATION = """
     SELECT CASE datlocprovider WHEN 'i' THEN datlocale ELSE 'C' END FROM pg_database
     WHERE datname = current_database()"""
 RELATIONS = "SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('f', 'v', 'm')"
+_RENAME_LOCK = """
+    SELECT pid FROM pg_locks JOIN pg_database AS d ON (classid, objid) = (d.tableoid, d.oid)
+    WHERE datname = current_database() AND mode = 'AccessExclusiveLock' AND granted"""
+_DISCONNECT = """
+    SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+    WHERE datname = current_database() AND pid <> pg_backend_pid()"""
 
 
 class Session:
@@ -183,31 +191,29 @@ def adopt(owner: str) -> None:
         incoming.run("ANALYZE")
 
 
-def swap(database: str) -> None:
-    """Renames both databases in one transaction, so an interruption leaves the old or the new data.
+def swap(database: str, gap: int) -> None:
+    """Renames both databases in one transaction, so an interruption leaves the old or the new data."""
+    with session() as server:
+        server.run("BEGIN")
+        last_values = _rename(server, database, REPLACED)
+        with session(INCOMING) as incoming:
+            incoming.query(sequences.advance(last_values, gap))
+        _rename(server, INCOMING, database)
+        server.run("COMMIT")
+
+
+def _rename(server: Session, database: str, name: str) -> Any:
+    """Returns the last values of the database's sequences.
 
     RENAME blocks new connections and waits five seconds for the existing ones, which are closed meanwhile.
     """
-    renamed = threading.Event()
-
-    def disconnect(server: Session) -> None:
-        while not renamed.wait(POLL_SECONDS):
-            server.query(
-                "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid = ANY(%s::oid[])", oids
-            )
-
-    with session() as server, session() as other:
-        oids = server.column("SELECT oid FROM pg_database WHERE datname IN (%s, %s)", database, INCOMING)
-        thread = threading.Thread(target=disconnect, args=(other,))
-        thread.start()
-        try:
-            server.run("BEGIN")
-            server.run("ALTER DATABASE {} RENAME TO {}", database, REPLACED)
-            server.run("ALTER DATABASE {} RENAME TO {}", INCOMING, database)
-        finally:
-            renamed.set()
-            thread.join()
-        server.run("COMMIT")
+    with ThreadPoolExecutor(1) as pool, session(database) as last:
+        renamed = pool.submit(server.run, "ALTER DATABASE {} RENAME TO {}", database, name)
+        while not renamed.done() and (not last.column(_RENAME_LOCK) or last.column(_DISCONNECT)):
+            time.sleep(POLL_SECONDS)  # PostgreSQL reports neither a lock nor an exit
+        last_values = json.loads(last.column(sequences.READ)[0])
+    renamed.result()
+    return last_values
 
 
 def clean() -> None:

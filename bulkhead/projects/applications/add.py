@@ -45,6 +45,7 @@ def operate(
             raise SettingsError(f"A copy has the source of {where}.", hint="Omit --ref and --directory.")
         name, described = name or f"{where}_staging", before.for_application(where).application
         text = _copy(before, where, entries)
+        text += f"{layout.SITE_LOGIN}\n"
         text += f"database_copy_from: [{where}]  # lets `db.copy` replace its data\n"
     else:
         inspected = inspection.files_for(places.project(), where, ref=ref, directory=directory)
@@ -92,6 +93,7 @@ def operate(
     print("  bulkhead converge", f"  {CommandLine(name)('deploy')}", sep="\n")
     if is_copy:
         print(f"  {CommandLine(name)('db.copy', '--from', where)}")
+        print("Visitors need the user `team` and its site_password. See it: bulkhead secrets.edit")
     if not any(host.variables.get("acme_enabled") for host in before.hosts("load_balancers")):
         print(f"ACME is off, so give {listed(public_names)} a certificate (docs/certificates.md).")
     if not before.has_several:

@@ -250,7 +250,9 @@ def test_restoring_one_leaves_the_other_serving():
 
 @pytest.mark.step(name="data")
 def test_staging_gets_a_copy_of_the_data():
-    rows = set(get("shop", "/rows"))
+    rows, stranger = set(get("shop", "/rows")), site("blog")
+    del stranger._headers["Authorization"]
+    assert stranger.attempt("GET", "/rows", stranger.addresses[0])[1].startswith("401")
     with under_load("shop"):
         bulkhead("db.copy", "--app", "blog", "--from", "shop", "--yes")
     assert rows <= set(get("blog", "/rows"))

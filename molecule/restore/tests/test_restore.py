@@ -64,6 +64,19 @@ def test_point_in_time_recovery_restores_a_dropped_table() -> None:
     assert new != leader
 
 
+def test_restore_reuses_no_id() -> None:
+    primary = wait_until_healthy()
+    sql(primary, "DROP SEQUENCE IF EXISTS orders, dropped; CREATE SEQUENCE orders; CREATE SEQUENCE dropped")
+    target = now()
+    sql(primary, "SELECT setval('orders', 1042), setval('dropped', 1042); DROP SEQUENCE dropped")
+
+    bulkhead("db.restore", "--to", target, "--no-backup", "--yes")
+
+    primary = wait_until_healthy()
+    assert sql(primary, "SELECT nextval('orders')") == "1043"
+    assert int(sql(primary, "SELECT nextval('dropped')")) > 1042
+
+
 def can_log_in(host: str, credentials: dict[str, str]) -> bool:
     program = "import json, sys, psycopg2; psycopg2.connect(**json.load(sys.stdin))"
     settings = json.dumps({**credentials, "host": MEMBERS[host].address, "sslmode": "require"})
@@ -79,7 +92,7 @@ def test_restore_across_a_rotation_uses_the_current_logins() -> None:
         assert can_log_in(primary, old_login)
     target = now()
     migrations = "django_migrations AS SELECT 1 AS id, 'shop' AS app, '0002_drop' AS name, now() AS applied"
-    sql(primary, f"DROP TABLE numbers; CREATE TABLE {migrations}")
+    sql(primary, f"DROP TABLE numbers; SET ROLE {APPLICATION}; CREATE TABLE {migrations}")
     bulkhead("secrets", "--rotate")
     bulkhead("converge", "databases")
 

@@ -73,9 +73,15 @@ def test_dump_is_loaded(form, tmp_path):
         output = bulkhead("db.load", str(path), "--no-backup", "--yes", exit_code=FailedError.exit_code)
         assert "is unchanged" in output
         (tmp_path / "aside").rename(last)
-    django("from entries.models import Row; print(Row.objects.create(number=-1).pk)")
+    insert = "from entries.models import Row; print(Row.objects.create(number=-1).pk)"
+    cache = "from django.core.cache import cache; print(cache.get_or_set('loaded', {!r}))"
+    undone = int(django(insert))
+    django(cache.format("before"))
     bulkhead("db.load", str(path), "--no-backup", "--yes")
     assert django(count) == before
+    assert django(cache.format("after")) == "after"
+    assert int(django(insert)) > undone
+    django("from entries.models import Row; print(Row.objects.filter(number=-1).delete())")
     for host in HOSTS:
         bulkhead("undrain", host, "--yes")
 

@@ -42,7 +42,7 @@ def room(host):
 
 
 @contextmanager
-def little_room(load, title, **megabytes):
+def little_room(load, title, *, closes_site=False, **megabytes):
     """Leaves this much above the reserve. No host may reach PostgreSQL's limit, and only uploads may fail."""
     sample = shlex.quote(f"while sleep 0.2; do {ROOM}; done >/run/room")
     try:
@@ -62,7 +62,8 @@ def little_room(load, title, **megabytes):
             on(host, "systemctl stop room; rm -f /var/ballast")
     print(f"  least room, in MB: {lowest}")
     assert min(lowest.values()) > -MARGIN_MEGABYTES
-    assert [request for request in counts.failed if request.kind != "uploads"] == []
+    failures = {request.failure[:3] for request in counts.failed if request.kind != "uploads"}
+    assert failures == ({"503"} if closes_site else set()), str(counts)
 
 
 def change_source():
@@ -150,7 +151,8 @@ def test_database_load_stops(load, tmp_path):
     with (tmp_path / "large.dump").open("wb") as file:
         command = ["podman", "exec", "--user=postgres", container("host1"), "sh", "-ec", LARGE_DUMP]
         subprocess.run(command, stdout=file, check=True)
-    with little_room(load, "db.load", **dict.fromkeys(HOSTS, 300)):
+    with little_room(load, "db.load", closes_site=True, **dict.fromkeys(HOSTS, 300)):
         output = bulkhead("db.load", file.name, "--no-backup", "--yes", exit_code=RefusedError.exit_code)
     assert "must stay free" in output
     assert "is unchanged" in output
+    assert "maintenance_mode" not in {finding["code"] for finding in status()["findings"]}

@@ -37,6 +37,12 @@ def test_added_application_passes_the_check_until_it_does_not_fit(tmp_path):
     assert "brokers" in yaml.safe_load((production / "hosts.yml").read_text())["all"]["children"]
 
     file = production / "group_vars/all/applications.yml"
+    before = file.read_text()
+    output = bulkhead("app.add", "shop", "--domain", "staging.example")[1]
+    assert yaml.safe_load(file.read_text())["applications"]["shop_staging"]["site_login"] == {"user": "team"}
+    assert "it has no password" not in output
+    file.write_text(before)
+
     entries = yaml.safe_load(file.read_text())
     hello = entries["applications"]["hello"]
     hello["application"]["pools"] = {"web": {"memory_megabytes": 2048, "threads": 200, "port": 8001}}

@@ -172,6 +172,13 @@ def test_copy_that_cannot_be_deleted_is_reported_after_the_swap(run: Run) -> Non
     assert "REMOVE" in error.hint
 
 
+def test_cache_is_emptied_after_the_swap_even_if_the_login_fails(run: Run) -> None:
+    run.target.log_in.side_effect = FailedError("no login")
+    run.fails()
+    calls = [call[0] for call in run.target.mock_calls]
+    assert calls.index("swap") < calls.index("clear_cache")
+
+
 def test_replaced_database_stays_if_its_undo_point_is_not_archived(run: Run) -> None:
     run.target.swapped_at = 1
     run.target.archive.side_effect = HostError("db1", "the archive is down")

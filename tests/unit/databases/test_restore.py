@@ -70,6 +70,9 @@ class Databases:
         self._call("back up present", host)
         return "second"
 
+    def carry_ids(self, primary: str, host: str, _id: str) -> None:
+        self._call("carry ids", primary, host)
+
     def stop(self, host: str) -> None:
         self._call("stop", host)
 
@@ -137,8 +140,9 @@ def restore(databases: Databases, environment: Inventory, tmp_path: Path) -> Cal
 
 
 ALL_STEPS = [
-    "archive db1", "back up present db1", "stop db2", "stop db3", "stop db1", "restore db2", "forget db2",
-    "start db2", "leads db2", "clone db3", "streams db3", "clone db1", "streams db1", "back up db2",
+    "archive db1", "back up present db1", "stop db2", "stop db3", "carry ids db1 db2", "stop db1",
+    "restore db2", "forget db2", "start db2", "leads db2", "clone db3", "streams db3", "clone db1",
+    "streams db1", "back up db2",
 ]  # fmt: skip
 
 
@@ -238,8 +242,8 @@ def test_rollback_works_while_the_old_primary_has_its_data(
         restore("2 hours ago")
     assert "bulkhead db.restore --back" in stopped.value.hint
     assert restore(back=True) == [
-        "stop db2", "stop db3", "stop db1", "abandon db2", "leave timeline 7 db1", "forget db1", "start db1",
-        "leads db1", "clone db2", "streams db2", "clone db3", "streams db3",
+        "carry ids db2 db1", "stop db2", "stop db3", "stop db1", "abandon db2", "leave timeline 7 db1",
+        "forget db1", "start db1", "leads db1", "clone db2", "streams db2", "clone db3", "streams db3",
     ]  # fmt: skip
     with pytest.raises(RefusedError, match="No restore was interrupted"):
         restore(back=True)

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.programs import Program
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, FailedError, PartialError, SettingsError
 from bulkhead.node.errors import Refusal
 from bulkhead.node.load_balancers.haproxy_block import checked
 from bulkhead.operations.skeleton.operation import Operation
-
-PROGRAM = Program("haproxy-maintenance")
+from bulkhead.operations.tiers.load_balancers.access import MAINTENANCE
 
 
 def turn_on(operation: Operation, connections: Connections, allow: str | None) -> None:
@@ -39,7 +37,7 @@ def _switch(operation: Operation, connections: Connections, state: str, *network
     hosts = operation.inventory.hosts("load_balancers")
     with operation.locked(connections, if_possible=True) as actions, operation.record(allowed=networks):
         outcomes = connections.map_hosts(
-            hosts, lambda host: PROGRAM.of(host.suffix).run(actions, host, state, *networks)
+            hosts, lambda host: MAINTENANCE.of(host.suffix).run(actions, host, state, *networks)
         )
         errors = {name: outcome for name, outcome in outcomes.items() if isinstance(outcome, Error)}
         if not errors:

@@ -9,12 +9,11 @@ from dataclasses import replace
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory
-from bulkhead.errors import FailedError, SettingsError
+from bulkhead.errors import SettingsError
 from bulkhead.operations.commands.restore import fill
 from bulkhead.operations.commands.restore.fill_hosts import SourceEnvironment, TargetEnvironment
 from bulkhead.operations.skeleton.moment import moment_of
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.databases.restore import clients
 
 
 def is_meant(inventory: Inventory, to: str | None, *, all_apps: bool) -> bool:
@@ -51,17 +50,12 @@ def operate(operation: Operation, connections: Connections, to: str) -> None:
             new = fill.Fill(operation, source, target, plan, record, undoable=True).run(old)
             undo = inventory.command_line("db.restore", "--to", f"'{moment_of(target.swapped_at).typed}'")
             operation.say(f"To undo this: {undo}")
-            is_flushed = not inventory.hosts("caches") or clients.clear_cache(inventory, connections, actions)
             for host in target.resume():
                 operation.say(
                     f"The workers on {host} were already drained. Start them: "
                     + inventory.command_line("undrain", host)
                 )
-            if not is_flushed:
-                raise FailedError(
-                    f"{name} is restored, but its cache was not flushed, and may have later data.",
-                    hint="See why: bulkhead status",
-                )
+            target.require_cleared_cache()
     operation.say(f"Restored {name} to {plan.moment}. Its uploads and queued tasks are unchanged.")
     if old.migrations != new.migrations:
         for line in fill.migration_lines(old, new, inventory.application.get("migrate") or ()):

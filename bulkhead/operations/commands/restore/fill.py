@@ -24,6 +24,7 @@ from bulkhead.operations.commands.restore.fill_hosts import (
 )
 from bulkhead.operations.commands.restore.replacement import Replacement
 from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.load_balancers.access import require_login
 from bulkhead.status.units import byte_count
 
 ALLOWED = "database_copy_from"
@@ -54,6 +55,7 @@ def operate(
         )
         plan = source.plan(to)
         target = TargetEnvironment(inventory, connections, actions)
+        require_login(inventory, connections, target.name)
         old = target.inspect()
         require_no_replication(old, target.name, target.command_line)
         if to is None:  # for an earlier time, only the restored copy can be checked
@@ -72,6 +74,7 @@ def operate(
         *worker_lines(workers, target.command_line),
     ):
         operation.say(line)
+    target.require_cleared_cache()
 
 
 def load_source(target: Inventory, name: str) -> Inventory:
@@ -187,7 +190,7 @@ def migration_lines(
 def worker_lines(workers: Sequence[str], command_line: CommandLine = WITHOUT_APP) -> list[str]:
     lines = [
         "The data may contain real e-mail addresses, webhooks and pending jobs. Remove or redirect them.",
-        "Cache entries and queued tasks still refer to the replaced data. Clear them: docs/staging.md",
+        "Queued tasks still refer to the replaced data. Delete them: docs/staging.md",
     ]
     if workers:
         lines.append("Workers, schedulers and timers stay stopped until you run:")

@@ -20,11 +20,13 @@ from bulkhead.cluster.relay import LIMIT_SECONDS, End
 from bulkhead.config.description.background import needs_workers
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
-from bulkhead.errors import Error, HostError, RefusedError
+from bulkhead.errors import Error, FailedError, HostError, RefusedError
+from bulkhead.node.databases import sequences
 from bulkhead.operations.commands.restore import copy
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.moment import Moment, moment_of, parse
 from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.databases.restore import clients
 from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
 from bulkhead.operations.tiers.databases.restore.plan import SPARE_BYTES, DatabaseHost
 from bulkhead.operations.tiers.databases.restore.program import Order
@@ -223,6 +225,8 @@ class TargetEnvironment(Remote):
         self.primary = inventory.host(primary)
         self.workers = inventory.hosts("workers") if needs_workers(inventory.application) else []
         self.swapped_at = 0
+        self._gap = sequences.GAP if own_data else 0  # other data has no IDs that were handed out here
+        self._has_old_cache = False
         self._in_service: list[Host] = []
         if self.workers:
             cluster = RealWorkerCluster(inventory, connections, actions)
@@ -318,7 +322,18 @@ class TargetEnvironment(Remote):
 
     def swap(self) -> None:
         self.swapped_at = self.now()
-        _step(self._actions, self.primary, "swap", database=self.database)
+        _step(self._actions, self.primary, "swap", database=self.database, gap=self._gap)
+
+    def clear_cache(self) -> None:
+        if self._inventory.hosts("caches"):
+            self._has_old_cache = not clients.clear_cache(self._inventory, self._connections, self._actions)
+
+    def require_cleared_cache(self) -> None:
+        if self._has_old_cache:
+            raise FailedError(
+                f"{self.name} has the new data, but its cache was not emptied, and may serve the old.",
+                hint="See why: bulkhead status",
+            )
 
     def log_in(self) -> str:
         """Returns an application server that logged in to the database, if the environment has any."""

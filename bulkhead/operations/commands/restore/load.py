@@ -17,6 +17,7 @@ from bulkhead.operations.commands.restore.fill_hosts import INCOMING, Database, 
 from bulkhead.operations.commands.restore.replacement import Replacement
 from bulkhead.operations.skeleton.moment import moment_of
 from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.load_balancers.access import maintenance_mode
 from bulkhead.status.units import byte_count
 from bulkhead.terminal.text import plural
 
@@ -62,13 +63,16 @@ def operate(operation: Operation, connections: Connections, path: Path, *, backu
             operation.say(
                 f"  WARNING     it is from PostgreSQL {contents.version}, and may not load in {_VERSION}"
             )
+        operation.say("  DOWNTIME    users get the maintenance page until the load has finished")
         if workers:
             operation.say(f"  stops       workers, schedulers and timers on {', '.join(workers)}")
         if not operation.confirm(f"Delete the data of {target.name}?", answer=target.name):
             return
         with operation.record(file=path.name, bytes=dump.size) as record:
             try:
-                new = Load(target, record, plan).run(old)
+                # Otherwise the swap would discard writes that were acknowledged during the load.
+                with maintenance_mode(operation.inventory, connections, actions):
+                    new = Load(target, record, plan).run(old)
             except FailedError as error:
                 if contents.version > _VERSION:
                     error.hint = (
@@ -82,6 +86,7 @@ def operate(operation: Operation, connections: Connections, path: Path, *, backu
         *fill.worker_lines(workers, target.command_line),
     ):
         operation.say(line)
+    target.require_cleared_cache()
 
 
 def _inspect(dump: dumps.Archive, target: TargetEnvironment) -> dumps.Contents:

@@ -73,6 +73,7 @@ class Replacement(ABC):
             target.swap()
             self._data = "was replaced"
             self._record("swapped")
+            target.clear_cache()
         if server := target.log_in():
             self._steps.note("the application logs in to the new database", host=server)
 

@@ -277,7 +277,10 @@ def _restore(operation: Operation, databases: Databases, planned: RestorePlan, j
         journal(history.STOPPING)
     steps.step(f"stop PostgreSQL on {listed(planned.members)}")
     if not journal.progress.has(history.STOPPED):
-        _stop(databases, planned)
+        for host in _in_stop_order(planned):
+            if host == planned.leader and not planned.recovers:
+                databases.carry_ids(host, planned.host, planned.id)
+            databases.stop(host)
         journal(history.STOPPED)
 
     steps.step(f"restore to {planned.target}", host=planned.host)
@@ -327,15 +330,14 @@ def reached(planned: RestorePlan, result: Mapping[str, Any]) -> list[str]:
 
 
 def _clear_cache(operation: Operation, databases: Databases, steps: screen.Steps) -> None:
-    """Otherwise cached entries of undone rows would be served for new rows that reuse their ids."""
+    """Otherwise cached entries of undone rows would still be served."""
     if operation.inventory.hosts("caches") and not databases.clear_cache():
         steps.note("the cache has no primary, so it was not emptied")
 
 
-def _stop(databases: Databases, planned: RestorePlan) -> None:
-    """Stops the primary last. Otherwise a standby would take over, and the primary would miss its changes."""
-    for host in sorted(planned.members, key=lambda host: host == planned.leader):
-        databases.stop(host)
+def _in_stop_order(planned: RestorePlan) -> list[str]:
+    """The primary is last. Otherwise a standby would take over, and the primary would miss its changes."""
+    return sorted(planned.members, key=lambda host: host == planned.leader)
 
 
 def _result(state: Mapping[str, Any]) -> dict[str, Any]:
@@ -380,18 +382,21 @@ def _restore_old_primary(
     operation: Operation, databases: Databases, planned: RestorePlan, primary: str, journal: _Journal
 ) -> None:
     others = [host for host in planned.members if host != primary]
-    steps = screen.Steps(2 + len(others))
+    steps, id = screen.Steps(2 + len(others)), f"{planned.id}-back"
     if not journal.progress.has(history.RETURNING):
         journal(history.RETURNING)
     steps.step(f"stop PostgreSQL on {listed(planned.members)}")
     if not journal.progress.has(history.RETURNED):
-        _stop(databases, planned)
+        if journal.progress.has(history.RESTORED):  # it may have served, even if that is not recorded
+            databases.carry_ids(planned.host, primary, id)
+        for host in _in_stop_order(planned):
+            databases.stop(host)
         databases.abandon(planned.host)
 
     steps.step("become the primary with the old data", host=primary)
     if not journal.progress.has(history.RETURNED):
         if journal.progress.has(history.RESTORED) and planned.timeline_before:
-            databases.leave_timeline(primary, planned.id, planned.timeline_before)
+            databases.leave_timeline(primary, id, planned.timeline_before)
         _clear_cache(operation, databases, steps)
         databases.forget(primary)
         databases.start(primary)

@@ -62,6 +62,11 @@ class RestoreProgram(Remote):
         """Archives all WAL up to now, including a commit that is later than any target time."""
         self._act(host, PROGRAM.command("archive"), STUCK_SECONDS)
 
+    def carry_ids(self, primary: str, host: str, id: str) -> None:
+        """Gives the sequences of `primary`, which serves no client from now on, to the restore on `host`."""
+        read = PROGRAM.run(self._actions, self._hosts[primary], "read-ids", seconds=STOP_SECONDS, check=False)
+        PROGRAM.run(self._actions, self._hosts[host], "keep-ids", id, input=read.stdout)
+
     def begin(self, host: str, kind: str, order: Order) -> None:
         """Starts a restore on the host. Repeating an order resumes it."""
         self._act(host, f"{PROGRAM.command('begin', kind)} {order.options()}", 60)
@@ -107,7 +112,7 @@ class RestoreProgram(Remote):
     def leave_timeline(self, host: str, id: str, timeline: int) -> None:
         """The restored member has taken the next timeline, and the archive refuses a second one with that
         number. So this member recovers to the end of its own timeline and takes a free number."""
-        order = Order(f"{id}-back", END, "none", str(timeline))
+        order = Order(id, END, "none", str(timeline))
         self.begin(host, "cluster", order)
         self.follow(host, "cluster", order.id, lambda _line: None)
 
