@@ -16,6 +16,7 @@ from ansible.errors import AnsibleFilterError
 from bulkhead.config.capacity.balancing import haproxy_internal_connections, haproxy_max_connections
 from bulkhead.config.footprint import Footprint
 from bulkhead.config.tiers import TIERS
+from bulkhead.node.application.error_log import MASK, TOKEN
 from bulkhead.node.application.health import host_header
 from bulkhead.preflight.certificates import problems_of_pair
 
@@ -232,6 +233,11 @@ def haproxy_certificate_files(
     ]
 
 
+def haproxy_without_tokens(sample: str) -> str:
+    """The expression for a path, in printable ASCII, with the segments that may be secrets masked."""
+    return f"""'{sample},regsub("{TOKEN.pattern}",{MASK},g),regsub("[^!-~]",?,g),bytes(0,1024)'"""
+
+
 class FilterModule:
     def filters(self) -> dict[str, Callable[..., Any]]:
         return {
@@ -247,6 +253,7 @@ class FilterModule:
             "haproxy_process_connections": haproxy_process_connections,
             "haproxy_postgres_front_ends": haproxy_postgres_front_ends,
             "haproxy_public_connections": haproxy_public_connections,
+            "haproxy_without_tokens": haproxy_without_tokens,
             "haproxy_endpoint": haproxy_endpoint,
             "haproxy_bind_option": haproxy_bind_option,
             "haproxy_host_header": host_header,

@@ -150,7 +150,7 @@ class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is installed o
             send = self.watched(send)
         try:
             if CHECK_HEADER in headers or await self.worker.slots.acquire(self, seconds):
-                self.calling = f"{scope.get('method', scope['type'])} {scope['path']}"
+                self.calling = error_log.request_title(scope.get("method", scope["type"]), scope["path"])
                 request_id = headers.get(b"x-request-id", b"").decode("latin-1")
                 error_log.current.set(error_log.Work(self.calling, request_id))  # in this connection's task
                 await self.application(scope, receive, send)

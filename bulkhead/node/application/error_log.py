@@ -12,6 +12,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
+import re
 import socket
 import sys
 import traceback
@@ -27,6 +28,10 @@ OUTCOMES = "bulkhead-tasks"  # the identifier of entries for deploys, before the
 PRIORITIES = ((logging.CRITICAL, 2), (logging.ERROR, ERROR), (logging.WARNING, 4), (logging.INFO, 6))
 JOURNAL_HANDLERS = ("JournalHandler", "JournaldLogHandler")  # of systemd-python and cysystemd
 CELERY_LOGGER = "celery.app.trace"  # it logs a copy of an exception that cannot be pickled
+# A segment of a path that may be a secret, as in a link to reset a password: it is long, and mixes digits and
+# letters, or cases. Percent escapes do not count. HAProxy's logs use it too.
+TOKEN = re.compile("/(?=[^/]{20})[^/]*((?<!%)(?<!%.)[0-9][A-Za-z]|[a-z][A-Z])[^/]*")
+MASK = "/*"
 
 
 @dataclass
@@ -45,6 +50,10 @@ class Work:
 
 
 current: ContextVar[Work | None] = ContextVar("bulkhead_work", default=None)
+
+
+def request_title(method: str, path: str) -> str:
+    return f"{method} {TOKEN.sub(MASK, path)}"
 
 
 def report(error: BaseException | None) -> None:

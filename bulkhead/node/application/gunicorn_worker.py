@@ -113,7 +113,8 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
             req.headers.remove(header)
             peer, peer_port, address, port = header[1].split()
             conn.client, conn.server = (peer, peer_port), (address, port)
-        request = self.requests[conn.sock] = Request(f"{req.method} {req.path}", conn, time.monotonic())
+        title = error_log.request_title(req.method, req.path)
+        request = self.requests[conn.sock] = Request(title, conn, time.monotonic())
         request_id = next((value for name, value in req.headers if name == "X-REQUEST-ID"), "")
         error_log.current.set(error_log.Work(request.name, request_id))
         try:
