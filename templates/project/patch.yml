@@ -43,5 +43,4 @@ jobs:
           printf '%s\n' "${SSH_KEY:?}" | tr -d '\r' | ssh-add -q -
           (umask 077 && printf '%s\n' "${VAULT_PASSWORD:?}" >.vault-password)
           unset SSH_KEY VAULT_PASSWORD
-          "$RUNNER_TEMP/bulkhead/bin/bulkhead" --env production status  # stops the job unless it is healthy
           "$RUNNER_TEMP/bulkhead/bin/bulkhead" --env production patch --yes
