@@ -75,6 +75,7 @@
           ---
           # Written by lab/create.yml: this host's kernel has no nftables.
           firewall_enabled: false
+          release_denied_addresses: []
         dest: "{{ lab_state }}/inventory/host_vars/{{ item }}.yml"
         mode: "0600"
       loop: "{{ lab_kernel_hosts }}"

@@ -29,7 +29,7 @@ UNITS = (
     *("bulkhead-rollout-{}.timer", "bulkhead-rollout-{}.service", "bulkhead-catch-up-{}.service"),
     *("bulkhead-metrics-{}.service", "{}-*.timer", "{}-*"),
     *("request-*-{}.service", "valkey-server@{}.service", "valkey-watch-{}.service"),
-    "system-applications-{}.slice",
+    *("system-applications-{}.slice", "bulkhead-egress-{}.service"),
 )
 PROGRAMS = ("release", "catch-up", "process", "timer", "metrics", "*-member", "haproxy-ma*")
 FILES = (
@@ -39,6 +39,7 @@ FILES = (
     *(f"/usr/local/lib/bulkhead/{program}-{{}}" for program in PROGRAMS),
     *("/usr/local/lib/bulkhead/queue_worker-{}.py", "/etc/tmpfiles.d/bulkhead-{}.conf"),
     *("/etc/bulkhead/release-{}.*", "/etc/bulkhead/release-peers-{}.json", "/etc/bulkhead/requests-{}"),
+    *("/etc/bulkhead/egress-{}.nft", f"{SYSTEMD}/nftables.service.d/bulkhead-egress-{{}}.conf"),
     *("/etc/bulkhead/build-{}.nft", "/etc/bulkhead/*/collectors-{}.json", "/etc/garage/member-{}.json"),
     *("/etc/haproxy/maintenance-{}.html", "/etc/haproxy/maps/maintenance-{}.map", "/etc/valkey/*-{}.*"),
     *("/var/lib/bulkhead/drained-{}", "/var/lib/bulkhead-build-{}", "/var/lib/request-buffer-{}"),

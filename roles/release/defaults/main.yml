@@ -30,8 +30,8 @@ release_migrate_deadline_seconds: 900
 # missing directories, except those that start with `-`.
 release_writable_paths: []
 
-# Addresses or networks that the application's services cannot reach, such as a cloud's metadata service. None by
-# default, because some clouds serve DNS on that address.
+# Addresses or networks that the application's user cannot reach, except for DNS. The shared inventory lists the clouds'
+# metadata services.
 release_denied_addresses: []
 
 # Paths in a release that are symlinks to writable directories, such as {data: /var/lib/shop/data}.

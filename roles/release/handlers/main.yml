@@ -29,6 +29,14 @@
     daemon_reload: true
   when: not ansible_check_mode
 
+- name: Reload bulkhead-egress
+  ansible.builtin.systemd_service:
+    name: bulkhead-egress{{ release_suffix }}.service
+    state: "{{ 'reloaded' if release_denied_addresses | length > 0 else 'stopped' }}"
+    enabled: "{{ release_denied_addresses | length > 0 }}"
+    daemon_reload: true
+  when: not ansible_check_mode
+
 - name: Restart bulkhead-memory
   ansible.builtin.systemd_service:
     name: bulkhead-memory.service

@@ -73,8 +73,8 @@ argument_specs:
         elements: str
         default: []
         description: >-
-          Addresses or networks that the application's services cannot reach. On AWS, the shared inventory lists the
-          metadata service, unless `uploads_s3` has no key.
+          Addresses or networks that the application's user cannot reach, except for DNS. The shared inventory lists
+          the clouds' metadata services, unless `uploads_s3` has no key.
       release_links:
         type: dict
         default: {}

@@ -12,6 +12,7 @@
       - path:
           - /etc/bulkhead/release{{ release_suffix }}.d
           - /etc/systemd/system/{{ release_application }}-.service.d
+          - /etc/systemd/system/nftables.service.d
         directory: true
         mode: "0755"
       - path:
@@ -38,6 +39,18 @@
         template: bulkhead-rollout.service.j2
         mode: "0644"
         notify: Reload systemd
+      - path: /etc/bulkhead/egress{{ release_suffix }}.nft
+        template: egress.nft.j2
+        mode: "0644"
+        notify: Reload bulkhead-egress
+      - path: /etc/systemd/system/bulkhead-egress{{ release_suffix }}.service
+        template: bulkhead-egress.service.j2
+        mode: "0644"
+        notify: Reload bulkhead-egress
+      - path: /etc/systemd/system/nftables.service.d/bulkhead-egress{{ release_suffix }}.conf
+        template: nftables.conf.j2
+        mode: "0644"
+        notify: Reload bulkhead-egress
       # One for all applications.
       - "{{ {'memory-use': 'Restart bulkhead-memory'} | node_programs }}"
       - path: /etc/systemd/system/bulkhead-memory.service

@@ -3,7 +3,7 @@
 # libpq, for a psycopg that does not bundle it.
 - name: Install packages for releases
   bulkhead_packages:
-    name: "{{ ['ca-certificates', 'libpq5', 'python3', 'zstd'] + release_packages }}"
+    name: "{{ ['ca-certificates', 'libpq5', 'nftables', 'python3', 'zstd'] + release_packages }}"
 
 - name: Create the application's group
   ansible.builtin.group:

@@ -1,4 +1,11 @@
 ---
+- name: Start bulkhead-egress
+  bulkhead_service:
+    name: bulkhead-egress{{ release_suffix }}.service
+    state: started
+    enabled: true
+  when: release_denied_addresses | length > 0 and not (ansible_check_mode and release_settings_written is changed)
+
 - name: Start bulkhead-catch-up
   bulkhead_service:
     name: bulkhead-catch-up{{ release_suffix }}.service

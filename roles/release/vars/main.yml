@@ -34,3 +34,5 @@ __release_direct_settings: >-
 
 __release_memory_plan: >-
   {{ release_memory_limits | memory_plan(release_application, __release_memory_use.stdout | from_json) }}
+
+__release_egress_table: bulkhead_egress{{ release_suffix | replace('-', '_') }}

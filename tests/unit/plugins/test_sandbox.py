@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -45,24 +46,23 @@ def test_builder_has_the_libraries_of_application_hosts() -> None:
     assert rendered == ["gdal-bin", "npm"]
 
 
-METADATA = "IPAddressDeny=169.254.169.254 fd00:ec2::254"
+METADATA = ["ip daddr 169.254.0.0/16", "ip6 daddr fd00:ec2::254"]
 
 
 @pytest.mark.parametrize(
     ("inventory", "expected"),
     [
-        ({}, []),
-        ({"cloud": {"provider": "aws"}}, [METADATA]),
-        ({"cloud": {"provider": "aws"}, "uploads_s3": {"bucket": "b", "key": "k"}}, [METADATA]),
-        ({"cloud": {"provider": "aws"}, "uploads_s3": {"bucket": "b"}}, []),
+        ({}, METADATA),
+        ({"uploads_s3": {"bucket": "b", "key": "k"}}, METADATA),
+        ({"uploads_s3": {"bucket": "b"}}, []),
     ],
 )
-def test_metadata_service_is_denied_on_aws_unless_uploads_need_it(
+def test_metadata_service_is_denied_unless_uploads_need_it(
     inventory: dict[str, Any], expected: list[str]
 ) -> None:
     environment = NativeEnvironment(undefined=ChainableUndefined)
     template = variables("inventories/shared/group_vars/all/release.yml")["release_denied_addresses"]
     denied = environment.from_string(template).render(inventory)
-    sandbox = (ROOT / "roles/release/templates/sandbox.conf.j2").read_text(encoding="utf-8")
-    unit = environment.from_string(sandbox).render(release_denied_addresses=denied)
-    assert [line for line in unit.splitlines() if line.startswith("IPAddress")] == expected
+    table = (ROOT / "roles/release/templates/egress.nft.j2").read_text(encoding="utf-8")
+    rules = environment.from_string(table).render(release_denied_addresses=denied, release_user_id=4711)
+    assert re.findall("skuid 4711 (.*) reject", rules) == expected

@@ -18,11 +18,10 @@ release_writable_paths: >-
   {{ (['-/srv/volumes'] if volumes | length > 0 else []) + volumes | local_volume_paths
      + (['-' ~ media_root] if media_root and not media_root.startswith('/srv/volumes/') else [])
      + release_links.values() | select('match', '/var/lib/') | list }}
-# EC2's metadata service gives the host's role to any local user. A bucket for uploads needs the role if it has no key.
+# A cloud's metadata service gives credentials to any local user. A bucket for uploads needs those if it has no key.
 release_denied_addresses: >-
-  {{ ['169.254.169.254', 'fd00:ec2::254']
-     if cloud.provider | default('') == 'aws'
-        and not (uploads_s3 | default({}, true) and not uploads_s3.key | default('', true)) else [] }}
+  {{ [] if uploads_s3 | default({}, true) and not uploads_s3.key | default('', true)
+     else ['169.254.0.0/16', 'fd00:ec2::254'] }}
 
 # The application connects to PostgreSQL through the internal address. One port routes to the primary, the other to the
 # standbys, which serve reads while there is no primary. It connects to the brokers through the same address, or

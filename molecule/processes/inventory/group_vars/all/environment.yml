@@ -19,3 +19,5 @@ application:
 application_environment: {}
 # Several scenarios may share two cores.
 processes_start_deadline_seconds: 240
+# Stands in for a metadata service, which no test may contact.
+release_denied_addresses: [198.18.24.254]
