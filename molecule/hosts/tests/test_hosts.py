@@ -166,6 +166,10 @@ def test_quorums_grow_to_five_and_shrink_to_three(load: Load) -> None:
         bulkhead("host.remove", "db6,db7", "--yes")
         running = on("db6", RUNNING_UNITS)
         assert not [name for name in ("patroni", "postgres", "etcd", "rabbitmq", "valkey") if name in running]
+        variables = inventory.load().variables
+        secrets = f"-e {variables['postgres_backup_key']} -e {variables['postgres_replication_password']}"
+        assert on("db6", f"grep -rlsF {secrets} /etc /var/lib/postgresql /var/lib/bulkhead || true") == ""
+        assert on("db6", "find /etc/bulkhead /var/lib/postgresql -name node.key -o -name PG_VERSION") == ""
         delete_from_inventory("db6", "db7")
         assert "Downtime:" in bulkhead("host.remove", "db6,db7", "--yes")
     destroy("db6", "db7")

@@ -234,6 +234,10 @@ def test_leftovers_have_the_expiry_and_the_keys_of_the_hosts_tiers() -> None:
     assert ["2029-03-25" in text, "postgres_backup_key" in text, "application_secrets" in text] == [1, 1, 0]
 
 
+def test_erased_host_has_no_leftovers() -> None:
+    assert leftovers.lines(replace(survey(), retired={"db3": {"erased": True}}), ["db3"]) == []
+
+
 def test_slot_names_follow_patroni() -> None:
     assert slot_of("DB-1.example") == "db_1_example"
 

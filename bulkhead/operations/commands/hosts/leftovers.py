@@ -1,4 +1,4 @@
-"""Lists the credentials that a removed host could still use, for the operator to revoke."""
+"""Lists the credentials that a removed host could still use, unless it was erased."""
 
 from __future__ import annotations
 
@@ -23,6 +23,8 @@ def certificate_expiry(survey: Survey, name: str) -> str:
 
 
 def lines(survey: Survey, names: Sequence[str]) -> list[str]:
+    if not (names := [name for name in names if not survey.retired.get(name, {}).get("erased")]):
+        return []
     days = int(survey.inventory.variables.get("pki_validity_days", VALIDITY_DAYS))
     latest = f"{datetime.now(UTC) + timedelta(days=days):%Y-%m-%d} at the latest"
     entries = {name: survey.retired.get(name, {}) for name in names}

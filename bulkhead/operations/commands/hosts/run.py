@@ -16,7 +16,9 @@ from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import JOINED, RETIRED
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.programs import Probe
 from bulkhead.cluster.waiting import poll_until
+from bulkhead.config import applications
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, SettingsError
@@ -44,6 +46,7 @@ for pattern in {patterns}; do
     systemctl reset-failed -- $units 2>/dev/null || true
 done"""
 STOP_SECONDS = 900.0
+ERASE, ERASE_SECONDS = Probe("erase"), 3600.0
 COMMAND_SECONDS = 60.0
 VERIFY_SECONDS = 60.0
 
@@ -171,7 +174,9 @@ class Change:
         if plan.converge:
             playbooks.check()
             steps += self._converge_steps()
-        return [*steps, Step("", "verify the result", self._finish)]
+        steps.append(Step("", "verify the result", self._finish))
+        title = "erase its keys, passwords, databases, cache and uploads"
+        return steps + [Step(name, title, self._erase) for name in plan.retire if not plan.tiers]
 
     def notes(self) -> list[str]:
         notes = []
@@ -300,6 +305,13 @@ class Change:
             [Step(name, f"leave service as {listed(_titles(tiers, services))}", leave)] if services else []
         )
         return [*steps, Step(name, f"stop and disable its services{scope}{removal}", stop)]
+
+    def _erase(self, report: Report) -> None:
+        """Last, once the other hosts have shown that they serve without this one."""
+        name, inventory = report.host, self._inventory
+        names = [*inventory.application_names, *applications.names(inventory.variables, removed=True)]
+        ERASE.run(self._actions, inventory.host(name), *names, seconds=ERASE_SECONDS)
+        report.record(RETIRED, host=name, stopped=True, erased=True, **self._description(name))
 
     # --- joining ---
 
