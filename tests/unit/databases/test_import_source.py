@@ -18,6 +18,20 @@ def test_url_is_parsed() -> None:
 
 
 @pytest.mark.parametrize(
+    ("rest", "options"),
+    [
+        ("old.example/shop", {"sslmode": "verify-full", "sslrootcert": "system"}),
+        ("[2600::7]/shop?sslmode=", {"sslmode": "verify-full", "sslrootcert": "system"}),
+        ("10.0.0.7/shop?sslrootcert=/ca.crt", {"sslmode": "verify-full", "sslrootcert": "/ca.crt"}),
+        ("10.0.0.7/shop", {}),
+        ("old.example/shop?sslmode=require", {"sslmode": "require"}),
+    ],
+)
+def test_source_outside_a_private_network_is_verified(rest: str, options: dict[str, str]) -> None:
+    assert dict(parse(f"postgresql://mover@{rest}").options) == options
+
+
+@pytest.mark.parametrize(
     ("url", "message"),
     [
         ("mysql://mover@192.0.2.7/shop", "must start with postgresql://"),

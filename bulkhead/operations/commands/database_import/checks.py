@@ -76,6 +76,8 @@ def _network(target: Target, source: Any) -> list[Problem]:
                 "pg_hba": "Add these lines to its pg_hba.conf, then run `SELECT pg_reload_conf()` there:"
                 + "".join(f"\n        {line}" for line in lines),
                 "login": f"Check the password of {source.user}.",
+                "tls": "Copy the source's CA to every database host, and add ?sslrootcert=PATH to the URL. "
+                "On a network that you trust, add ?sslmode=prefer instead.",
             }.get(_kind(reason))
             or f"Check listen_addresses of {source.host}, and firewalls. Every member must reach it.",
         )
@@ -91,6 +93,8 @@ def _cause(reason: str) -> str:
 def _kind(reason: str) -> str:
     if "pg_hba.conf" in reason:
         return "pg_hba"
+    if "certificate" in reason or "does not support SSL" in reason:
+        return "tls"
     return "login" if "authentication failed" in reason else ""
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import getpass
+import ipaddress
 import os
 import re
 import sys
@@ -80,7 +81,18 @@ def parse(url: str) -> Source:
             f"has the host {parts.hostname}, which the cluster's hosts would resolve to themselves"
         )
     user = urllib.parse.unquote(parts.username or "")
-    return Source(parts.hostname, port, database, user, tuple(options))
+    given = dict(options)
+    if not given.get("sslmode") and (given.get("sslrootcert") or not _is_private(parts.hostname)):
+        # libpq's default would send a superuser's password and all data to whoever responds.
+        given = {"sslmode": "verify-full", "sslrootcert": given.get("sslrootcert") or "system"}
+    return Source(parts.hostname, port, database, user, tuple(given.items()))
+
+
+def _is_private(host: str) -> bool:
+    try:
+        return not ipaddress.ip_address(host).is_global
+    except ValueError:  # a name, which the hosts may resolve differently
+        return False
 
 
 def _invalid_url(problem: str) -> SettingsError:
