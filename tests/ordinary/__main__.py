@@ -25,6 +25,7 @@ CACHES = {
     "default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": "redis://localhost"}
 }
 """
+NO_CACHE = 'CACHES = {"default": {"BACKEND": "django.core.cache.backends.dummy.DummyCache"}}\n'
 
 
 def append(name: str, text: str) -> None:
@@ -40,6 +41,8 @@ append("journal/settings.py", SETTINGS)
 if "--cache" in sys.argv:
     append("journal/settings.py", CACHE)
     append("requirements.txt", "redis~=6.4.0\n")
+else:  # these hosts have no Valkey, which the overlay would use instead of Django's default
+    append("journal/settings.py", NO_CACHE)
 
 files = inspection.files_for(project(), str(SOURCE))
 # The checkout is the project of all scenarios, so the overlay cannot be at its root.

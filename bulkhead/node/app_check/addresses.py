@@ -107,7 +107,8 @@ def mail(site: Site) -> Iterator[Finding]:
     sends_mail = site.has_app("django.contrib.auth") or any("MAIL" in value.path for value in site.values)
     if sink := re.search(r"\.(console|dummy|locmem|filebased)\.", backend):
         leak = ", and password reset links end up in the logs" if sink[1] == "console" else ""
-        yield Finding("mail", paths[0], f"{paths[0]} sends no mail{leak}", in_overlay(fix))
+        is_intended = sink[1] == "dummy"  # as in a rehearsal; the others are for development
+        yield Finding("mail", paths[0], f"{paths[0]} sends no mail{leak}", in_overlay(fix), not is_intended)
     elif ".smtp." in backend and sends_mail and not (LOCAL.fullmatch(host) and _has_local_relay()):
         reason = _defect(site, host) or ("does not resolve" if _unresolved([host]) else "")
         if reason:

@@ -20,6 +20,8 @@ SYSTEM_DIRECTORIES = ("/var/", "/srv/", "/data", "/app/", "/opt/", "/home/", "/m
 DATABASE_SESSIONS = 'SESSION_ENGINE = "django.contrib.sessions.backends.db"'
 USE_BUCKET = "UPLOADS_REPLACE_STORAGE = True"
 VALKEY = '{"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": os.environ["CACHE_URL"]}'
+# Source with one of these uses the default cache. The libraries keep their rate limits there.
+CACHE_USERS = {"django.core.cache", "cache_page", "allauth.account", "DEFAULT_THROTTLE_", "django_ratelimit"}
 
 
 def _scope(site: Site, alias: str) -> str:
@@ -50,12 +52,13 @@ def sessions(site: Site) -> Iterator[Finding]:
 
 
 def caches(site: Site) -> Iterator[Finding]:
-    if site.get("CACHES") is not site.defaults["CACHES"] or files_with({"django.core.cache", "cache_page"}):
+    if site.get("CACHES") is not site.defaults["CACHES"] or files_with(CACHE_USERS):
         for alias in site.get("CACHES"):
             if scope := _scope(site, alias):
                 message = f"each {scope} has its own CACHES.{alias}, so invalidation misses the others"
                 fix = in_overlay(f'CACHES = {{**globals().get("CACHES", {{}}), "{alias}": {VALKEY}}}')
-                yield Finding("local_cache", f"CACHES.{alias}", message, f"{fix}  # needs `cache: true`")
+                fix += "  # needs `cache: true`"
+                yield Finding("local_cache", f"CACHES.{alias}", message, fix, is_certain=alias == "default")
     if "InMemory" in str(site.get("CHANNEL_LAYERS.default.BACKEND")):
         message = "CHANNEL_LAYERS.default reaches no other process"
         yield Finding("local_cache", "CHANNEL_LAYERS.default", message, "Use channels-redis with CACHE_URL.")

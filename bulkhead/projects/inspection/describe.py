@@ -16,6 +16,7 @@ from bulkhead.projects.inspection import (
     files,
     frontends,
     limits,
+    local_cache,
     overlay,
     packages,
     services,
@@ -91,7 +92,7 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
         *(variables.debug, variables.secret_key, variables.hosts, database.decide),
         *(files.static, files.uploads, files.writable, services.decide, variables.services),
         *(variables.keys, variables.site, variables.required, variables.refusals, frontends.decide, _build),
-        *(chores.decide, variables.traced, _unset_variables),
+        *(local_cache.decide, chores.decide, variables.traced, _unset_variables),
     ):
         decide(settings, description)
     if extensions := _extensions(layout, settings):

@@ -5,6 +5,7 @@ import pytest
 from bulkhead.config.description.checks import Checks
 from bulkhead.errors import RefusedError
 from bulkhead.node.release.application import check_program
+from bulkhead.operations.releases.build import additions
 from bulkhead.operations.tiers.application.checks import judge
 from tests.unit.config.test_overlay import HOSTS, POSTGRES, Project
 from tests.unit.config.test_overlay import python as python
@@ -74,11 +75,11 @@ NO_HOSTS = {"stream": "ext://sys.stdout", "handler": "cfg://handlers", "deep_lin
         ("address", "BROKER.url", False),
         ("address", "HOOKS....", False),
         ("sessions", "SESSION_ENGINE", True),
-        ("local_cache", "CACHES.default", False),
+        ("local_cache", "CACHES.default", True),
         ("local_files", "ATTACHMENT_DIR", True),
         ("unwritable", "EXPORT_ROOT", False),
         ("unwritable", "LOGGING.handlers.file.filename", True),
-        ("mail", "EMAIL_BACKEND", False),
+        ("mail", "EMAIL_BACKEND", True),
         ("eager_tasks", "CELERY_TASK_ALWAYS_EAGER", True),
         ("development", "MIDDLEWARE", True),
         ("open_permissions", "REST_FRAMEWORK.DEFAULT_PERMISSION_CLASSES", False),
@@ -86,6 +87,25 @@ NO_HOSTS = {"stream": "ext://sys.stdout", "handler": "cfg://handlers", "deep_lin
         ("empty", "SENTRY_DSN", False),
         ("django", "security.W016", False),
     }
+
+
+@pytest.mark.parametrize(
+    ("settings", "views", "is_replaced"),
+    [
+        ("", "", False),
+        ("", "from django.core.cache import cache", True),
+        ('CACHES = {"default": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}}', "", True),
+    ],
+)
+def test_overlay_replaces_a_local_cache_that_is_used(python, tmp_path, settings, views, is_replaced):
+    project = Project(python, tmp_path, settings, **{"shop/views.py": views}).inspect()
+    assert project.application.get("cache", False) is is_replaced
+    assert "local_cache" not in {check for check, _, _ in findings(project)}
+
+
+def test_cache_gets_a_client_unless_it_has_one():
+    assert "\nredis==" in additions.completed("django==5.2", has_cache=True)[0]
+    assert "\nredis==" not in additions.completed("valkey==6.1", has_cache=True)[0]
 
 
 def test_sound_settings_have_no_finding(python, tmp_path):

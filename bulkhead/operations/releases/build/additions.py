@@ -13,15 +13,16 @@ from bulkhead.config.places import FILES
 # The versions that the lab and the tests run.
 PINNED = FILES / "examples/hello/requirements.txt"
 FOR_UPLOADS = FILES / "templates/uploads-requirements.txt"
+FOR_CACHE = FILES / "templates/cache-requirements.txt"
 OLDEST_GUNICORN = Version("27")  # roles/gunicorn extends its worker class
 DRIVERS = {"asyncpg", "psycopg", "psycopg-binary", "psycopg2", "psycopg2-binary", "psycopg2cffi"}
 OF_DRIVER = ("psycopg", "psycopg-binary", "typing-extensions")
 NAME = re.compile(r"([A-Za-z0-9][\w.-]*)(?:\[[^\]]*\])?(?:==(?P<version>[^\s;]+)| ?@ ?)")
 
 
-def completed(lock: str, *, has_bucket: bool = False) -> tuple[str, list[str]]:
-    """Returns the lock with Gunicorn, a PostgreSQL driver and, for a bucket, a storage backend; and a note
-    about each addition."""
+def completed(lock: str, *, has_bucket: bool = False, has_cache: bool = False) -> tuple[str, list[str]]:
+    """Returns the lock with Gunicorn, a PostgreSQL driver and the clients of a bucket and a cache; and a
+    note about each addition."""
     lines = lock.splitlines()
     versions: dict[str, str | None] = {}
     for line in lines:
@@ -47,6 +48,9 @@ def completed(lock: str, *, has_bucket: bool = False) -> tuple[str, list[str]]:
         added = [line for name, line in _pinned(FOR_UPLOADS).items() if name not in versions]
         lines += added
         notes.append(f"Added {', '.join(map(_short, added))}, to store uploads in the bucket.")
+    if has_cache and not {"redis", "valkey"} & versions.keys():
+        lines.append(_pinned(FOR_CACHE)["redis"])
+        notes.append(f"Added {_short(lines[-1])}, to use the cache.")
     return "".join(f"{line}\n" for line in lines), notes
 
 

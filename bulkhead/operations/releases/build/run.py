@@ -102,7 +102,7 @@ def find_or_build(
             say(f"Locked them in {file}. Releases with the same requirements reuse this lock.")
         lock, resolved_lock = file.read_text(), file.name
     has_bucket = bool(inventory.variables.get("uploads_s3") or inventory.hosts("object_stores"))
-    lock, notes = additions.completed(lock, has_bucket=has_bucket)
+    lock, notes = additions.completed(lock, has_bucket=has_bucket, has_cache=bool(application.cache))
     release = release_id(application, build_inputs.files, platform, lock, bundled)
     fetch(inventory, release)
     if archived := stored(store, release):
