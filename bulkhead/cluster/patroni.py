@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -12,6 +13,20 @@ RUNNING_STATES = ("running", "streaming")
 CLONING = "creating replica"
 # Runs SQL from standard input on a database host, as the superuser. The database's name follows.
 PSQL = "cd / && runuser -u postgres -- psql --no-psqlrc -qtA --set=ON_ERROR_STOP=1 --dbname"
+
+
+def as_application(name: str, *options: str) -> str:
+    """A psql with the application's login, whose name changes with each rotation.
+
+    A superuser's SET ROLE would not do: the application's triggers and views could undo it.
+    """
+    query = (
+        f"SELECT rolname FROM pg_roles WHERE rolcanlogin AND rolname ~ '^{name}(_[0-9]+)?$'"  # noqa: S608 - a validated name
+        f" AND pg_has_role(oid, '{name}', 'member') LIMIT 1"
+    )
+    psql = shlex.join(["psql", "--set=ON_ERROR_STOP=1", *options, f"--dbname={name}"])
+    login = f"login=$({PSQL} postgres --command {shlex.quote(query)} </dev/null)"
+    return f'{login} && cd / && runuser -u postgres -- {psql} --username="${{login:?}}"'
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from bulkhead.preflight.typos import is_variable, keys_in
 VARIABLES = (
     *("base_disk_budget", "gunicorn_disk_budget", "volume_backups_disk_budget"),
     *("journal_upload_enabled", "pki_renew_on_deploy"),
-    *("etcd_version", "etcd_old_patroni", "postgres_patroni"),
+    *("etcd_version", "etcd_old_patroni", "postgres_patroni", "postgres_slow_statement_milliseconds"),
 )
 
 

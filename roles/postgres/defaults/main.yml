@@ -81,9 +81,6 @@ postgres_recovering: false
 # An idle database archives its last changes after this time, which limits data loss to this interval.
 postgres_archive_timeout_seconds: 60
 
-# Slower statements are logged, without their parameters.
-postgres_slow_statement_milliseconds: 1000
-
 # Directory of the host's key and certificates, and the group that can read the key (role pki).
 postgres_pki_directory: /etc/bulkhead/pki
 postgres_pki_group: bulkhead-pki

@@ -200,10 +200,6 @@ argument_specs:
         type: int
         default: 60
         description: Maximum time until a change is archived.
-      postgres_slow_statement_milliseconds:
-        type: int
-        default: 1000
-        description: Statements that take longer are logged.
       postgres_pki_directory:
         type: str
         default: /etc/bulkhead/pki

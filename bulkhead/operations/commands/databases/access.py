@@ -11,6 +11,7 @@ from pathlib import Path
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.interactive import session
 from bulkhead.cluster.lock import Actions
+from bulkhead.cluster.patroni import as_application
 from bulkhead.cluster.relay import LIMIT_SECONDS
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import FailedError, RefusedError, SettingsError
@@ -29,12 +30,9 @@ def _primary(inventory: Inventory, connections: Connections) -> Host:
 
 
 def shell(inventory: Inventory, connections: Connections) -> int:
-    """In the application's role, so that it owns what the operator creates."""
-    host, name = _primary(inventory, connections), shlex.quote(inventory.application["name"])
+    host, name = _primary(inventory, connections), inventory.application["name"]
     print(f"Database {name} of {inventory.environment_name}, on {host.name}", file=sys.stderr)
-    return session(
-        host, f"{AS_POSTGRES} env PGOPTIONS=-crole={name} psql --set=ON_ERROR_STOP=1 --dbname={name}"
-    )
+    return session(host, f"sudo -n -- sh -c {shlex.quote(as_application(name))}")
 
 
 def dump(inventory: Inventory, connections: Connections, file: Path) -> None:

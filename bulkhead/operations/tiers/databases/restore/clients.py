@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from bulkhead.cluster.connections import Connections, Result
 from bulkhead.cluster.history import ROLLOUTS, Entry, of_application
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.patroni import PSQL
+from bulkhead.cluster.patroni import as_application
 from bulkhead.cluster.programs import Probe, Program
 from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host, Inventory
@@ -43,7 +43,7 @@ def migrations_since(
 def _migrations(
     inventory: Inventory, connections: Connections, host: str, at: float, past: Sequence[Sequence[Entry]]
 ) -> list[str]:
-    command = f"{PSQL} {shlex.quote(str(inventory.application.get('name', '')))}"
+    command = as_application(str(inventory.application.get("name", "")), "--no-psqlrc", "-qtA")
     try:
         query = APPLIED.format(at=at)
         result = connections.run(inventory.host(host), command, input=query, timeout_seconds=SECONDS)
