@@ -106,7 +106,7 @@ class Environment:
         if len(self.domains) > 1:
             yield f"redirect_other_names: false  # true: they redirect to {self.domains[0]}"
         if self.name != NAME:
-            yield "# site_login: {user: team}  # asks visitors for a password (docs/staging.md)"
+            yield layout.SITE_LOGIN
             yield f"# database_copy_from: [{NAME}]  # lets `db.copy` replace this environment's data"
         if self.monitors:
             receivers = {RECEIVER: dict(self.receiver)} if self.receiver else {}

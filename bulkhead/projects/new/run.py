@@ -91,6 +91,7 @@ def add_environment(name: str, request: Request) -> None:
         shutil.rmtree(directory, ignore_errors=True)
         raise
     _report(directory, environment)
+    print(f"Visitors need the user `team` and site_password. See it: bulkhead --env {name} secrets.edit")
     print("The application's secrets are random. Set those of other services with `secrets.set`.")
     print("\nNext:", *(f"bulkhead --env {name} {step}" for step in _next_steps(environment)), sep="\n  ")
 
@@ -136,6 +137,8 @@ class _Design:
             if name not in _supplied(environment)
         ]
         values = secrets.complete(self._secrets, environment.name, names)
+        if environment.name != NAME:
+            values[secrets.SITE_PASSWORD] = secrets.random_text(secrets.PASSWORD_LENGTH)
         secrets.write(root / environment.directory / project.SECRETS, values, vault=True)
         known = (root / KNOWN_HOSTS).read_text().rstrip() + "\n" if (root / KNOWN_HOSTS).exists() else ""
         project.write(root, {KNOWN_HOSTS: known + host_keys.trusted(self._hosts)})
