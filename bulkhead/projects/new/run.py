@@ -15,6 +15,7 @@ import yaml
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.ssh_settings import route_to
 from bulkhead.config import places, project_file, secrets, secrets_file, uploads
+from bulkhead.config.applications import SITE_PASSWORD
 from bulkhead.config.filers import path_of
 from bulkhead.config.inventory import Host
 from bulkhead.config.schema import Model, Name, problems_with
@@ -138,7 +139,7 @@ class _Design:
         ]
         values = secrets.complete(self._secrets, environment.name, names)
         if environment.name != NAME:
-            values[secrets.SITE_PASSWORD] = secrets.random_text(secrets.PASSWORD_LENGTH)
+            values[SITE_PASSWORD] = secrets.random_text(secrets.PASSWORD_LENGTH)
         secrets.write(root / environment.directory / project.SECRETS, values, vault=True)
         known = (root / KNOWN_HOSTS).read_text().rstrip() + "\n" if (root / KNOWN_HOSTS).exists() else ""
         project.write(root, {KNOWN_HOSTS: known + host_keys.trusted(self._hosts)})
