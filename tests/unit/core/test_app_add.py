@@ -25,6 +25,7 @@ def test_added_application_passes_the_check_until_it_does_not_fit(tmp_path):
 
     def bulkhead(*arguments):
         environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8", "BULKHEAD_PROJECT": str(tmp_path)}
+        environment["PYTHONPATH"] = str(FILES)  # this checkout, even if another one is installed
         command = ["bulkhead", "--env", "production", *arguments]
         process = subprocess.run(
             command, env=environment, input="", capture_output=True, text=True, check=False
