@@ -238,6 +238,9 @@ def test_ledger_rows_and_uploads_are_readable(stored):
 def test_deploy_and_rollback_to_the_old_release(stored):
     (STATE / "journal/edition").write_text("2\n")
     assert greeting() == "file"
+    assert "local_cache" in bulkhead("app.check", "--app", "blog", exit_code=RefusedError.exit_code)
+    with (STATE / "journal/journal/settings.py").open("a") as settings:  # these hosts have no Valkey
+        settings.write('CACHES = {"default": {"BACKEND": "django.core.cache.backends.dummy.DummyCache"}}\n')
     with no_failed_request("deploys and a rollback"):
         for name in APPLICATIONS:
             bulkhead("deploy", "--app", name, "--yes", "--bake", "0")
