@@ -16,7 +16,8 @@ It yields to the others, and deletes its data if it becomes the primary after al
 file it deletes only the cache (database 0) and keeps the jobs, and a member without any jobs waits longer.
 
 A primary that cannot renew its lease continues while every other member replicates from it, because then none
-of them can be promoted. Otherwise it steps down before the lease expires.
+of them can be promoted. Otherwise it steps down before the lease expires, and with jobs it refuses writes
+at once, because a successor would not have them.
 """
 
 from __future__ import annotations
@@ -86,6 +87,7 @@ class Watch:
                 self._step_down(info, "The lease has expired")
             except (OSError, EtcdError) as error:
                 problem = f"etcd: {error}"
+                self._require_replicas(info, self._others)
                 step_down_at = self._lease.renewed + TTL_SECONDS - MARGIN_SECONDS
                 if info and time.monotonic() > step_down_at and len(info.replicas) < self._others:
                     self._step_down(info, "Neither etcd nor every replica responds")
@@ -133,6 +135,7 @@ class Watch:
 
     def _assign(self, info: Seen | None) -> None:
         primary = primary_of(self._members)
+        self._require_replicas(info, 0)
         if primary:
             self._free_since = None
         if primary == self._address:
@@ -144,6 +147,13 @@ class Watch:
             if not info.leads:
                 self._replica_of("Promoting to primary.", "NO", "ONE")
             self._flush_stale_data(info)
+
+    def _require_replicas(self, info: Seen | None, count: int) -> None:
+        """Makes Valkey refuse writes unless it has heard from this many replicas in the last second."""
+        if info and info.is_persistent and (count or "min_slaves_good_slaves" in info.facts):
+            self._valkey.call(
+                "CONFIG", "SET", "min-replicas-to-write", str(count), "min-replicas-max-lag", "1"
+            )
 
     def _keep(self, info: Seen | None) -> None:
         if info and not info.leads:

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator
 
 import pytest
-from cache import MEMBERS, ask, converge, on_node, run, succeeded, wait_until_healthy
+from cache import MEMBERS, ask, converge, on_node, primary, run, succeeded, wait_until_healthy
 
 from tests.scenario import only_long, wait_until
 
@@ -29,6 +29,21 @@ def test_a_full_memory_refuses_writes_and_evicts_no_job() -> None:
     assert "maxmemory" in filled.stderr
     ask("cache.flushdb()")
     assert ask(f"{JOBS}.lpop('waiting')") == "job"
+
+
+def test_partitioned_primary_refuses_jobs_before_it_steps_down() -> None:
+    old, others = primary(), "{ 198.18.25.41, 198.18.25.81, 198.18.25.82 }"  # etcd and the members
+    rules = (
+        "add table ip partition; add chain ip partition in { type filter hook input priority -10; }; "
+        f"add rule ip partition in iif != lo ip saddr {others} drop"
+    )
+    push = "/usr/local/lib/bulkhead/valkey-member call RPUSH partitioned job"
+    try:
+        error = on_node(old, f"nft '{rules}'; while {push} >/dev/null; do sleep 0.2; done 2>&1")
+    finally:
+        on_node(old, "nft delete table ip partition")
+    assert "NOREPLICAS" in error
+    wait_until_healthy()
 
 
 def test_jobs_survive_a_crash_of_all_members_and_the_cache_does_not() -> None:

@@ -42,6 +42,7 @@ class Host:
         self.runs, self.start_id = True, str(next(self.starts))
         self.follows: str | None = LOOPBACK
         self.data: set[str] = set()
+        self.min_replicas = 0
 
     def start_watch(self) -> None:
         settings = {**SETTINGS, "address": self.address, "others": self.others}
@@ -50,6 +51,10 @@ class Host:
     @property
     def leads(self) -> bool:
         return self.runs and self.follows is None
+
+    @property
+    def accepts_writes(self) -> bool:
+        return self.leads and sum(host.copies(self) for host in self.world.hosts) >= self.min_replicas
 
     def copies(self, other: Host) -> bool:
         link = self.follows == other.address and other.leads and self.runs
@@ -62,6 +67,8 @@ class Host:
             raise SilentError("Valkey does not respond")
         if arguments[0] == "REPLICAOF":
             self.follows = None if arguments[1] == "NO" else arguments[1]
+        if arguments[:3] == ("CONFIG", "SET", "min-replicas-to-write"):
+            self.min_replicas = int(arguments[3])
         if arguments[0] == "FLUSHALL":
             assert self.leads
             self.data = set()
@@ -78,6 +85,8 @@ class Host:
                 "master_host": self.follows or "",
                 "master_link_status": "up" if any(map(self.copies, hosts)) else "down",
                 "master_last_io_seconds_ago": "0",
+                **({"maxmemory_policy": "noeviction", "db1": ""} if self.world.has_jobs else {}),
+                **({"min_slaves_good_slaves": str(len(replicas))} if self.min_replicas else {}),
                 **{f"slave{number}": replica for number, replica in enumerate(replicas)},
             }
         )
@@ -99,6 +108,7 @@ class World:
         self.without_etcd: set[str] = set()
         self.alone: set[Host] = set()  # partitioned from the other hosts
         self.split_brain_rounds = 0
+        self.has_jobs = False
         self.hosts: list[Host] = []
         for number in range(size):
             self.hosts.append(Host(self, f"192.0.2.{number + 1}", size - 1))
@@ -249,6 +259,31 @@ def test_partitioned_primary_steps_down_before_failover(clock: Clock, size: int)
     world.alone.clear()
     world.without_etcd.clear()
     assert world.settle() is not old
+
+
+@pytest.mark.parametrize("has_jobs", [True, False])
+@pytest.mark.parametrize("size", [2, 3])
+def test_partitioned_primary_accepts_no_more_jobs(clock: Clock, size: int, has_jobs: bool) -> None:
+    world = World(clock, size)
+    world.has_jobs = has_jobs
+    primary = world.settle()
+    world.alone.add(primary)
+    world.without_etcd.add(primary.address)
+    world.round()
+    assert primary.accepts_writes != has_jobs
+
+
+def test_jobs_are_accepted_without_either_etcd_or_the_replica(clock: Clock) -> None:
+    world = World(clock, 2)
+    world.has_jobs = True
+    primary = world.settle()
+    world.without_etcd.add(primary.address)
+    world.round()
+    assert primary.accepts_writes
+    world.without_etcd.clear()
+    next(host for host in world.hosts if host is not primary).runs = False
+    world.round()
+    assert primary.accepts_writes
 
 
 def test_empty_member_is_promoted_as_a_last_resort(clock: Clock) -> None:
