@@ -47,7 +47,11 @@ RQ_QUEUES = {
         JOBS,
         """\
 HUEY = {**globals().get("HUEY", {}), "connection": {"url": os.environ["JOB_QUEUE_URL"]}, "immediate": False}
-HUEY.pop("url", None)""",
+HUEY.pop("url", None)
+if re.search("(Sqlite|File)Huey$", HUEY.get("huey_class", "")):  # hosts do not share the file
+    _kept = "name connection consumer immediate results store_none utc serializer compression use_zlib"
+    HUEY = {_name: HUEY[_name] for _name in HUEY if _name in _kept.split()}
+    HUEY["huey_class"] = "huey.PriorityRedisHuey"  # a file has priorities too""",
     ),
     "Q_CLUSTER": (JOBS, 'Q_CLUSTER = {**Q_CLUSTER, "redis": os.environ["JOB_QUEUE_URL"]}'),
     _RESULTS: (JOBS, f'{_RESULTS} = os.environ["JOB_QUEUE_URL"]\nCELERY_REDIS_BACKEND_USE_SSL = None'),
@@ -95,7 +99,9 @@ def _uses_redis(settings: Settings, name: str, description: Description) -> bool
             description.remark('Set HUEY = RedisHuey(NAME, url=os.environ["JOB_QUEUE_URL"]) in the overlay.')
             return False
         is_installed = "huey.contrib.djhuey" in settings.texts("INSTALLED_APPS")
-        return bool(values or is_installed) and not re.search("(sqlite|file|memory|sql|postgres)huey", texts)
+        if re.search("(sqlite|file)huey", texts) and "redis" not in description.packages:
+            description.remark("Add redis to the packages: Huey's queue moves from its file to Valkey.")
+        return bool(values or is_installed) and not re.search("(memory|sql|postgres)huey", texts)
     if name == "Q_CLUSTER":
         return bool(settings.current(name)) and not re.search(r"\b(orm|sqs|mongo)\b", texts)
     return bool(settings.current(name)) if name == "RQ_QUEUES" else bool(is_named)

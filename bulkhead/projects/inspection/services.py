@@ -25,9 +25,6 @@ _LONG_RUNNING = re.compile(r"work|consum|cluster|huey|schedul|beat|listen|daemon
 # Several of these can share a queue. Any other command runs once in the cluster.
 _WORKERS = {"rqworker", "rqworker-pool", "db_worker", "rundramatiq", "runworker", "procrastinate"}
 
-# A worker host cannot read a queue file on the host that enqueued the task.
-_IN_REQUEST = 'HUEY["immediate"] = True  # its queue is a local file, so tasks run in the request\n'
-
 
 def decide(settings: Settings, description: Description) -> None:
     layout = settings.layout
@@ -47,12 +44,8 @@ def decide(settings: Settings, description: Description) -> None:
         description.remark(
             f"No Celery application was found. Set `celery` and `queues` for: {celery[0].text}"
         )
-    in_request = any(re.search(r"(Sqlite|File)Huey$", text) for text in settings.texts("HUEY"))
-    if in_request:
-        description.state(_IN_REQUEST)
     for name, argv in _processes(settings, commands, description):
-        is_known = any(argv == process["command"] for process in running.values())
-        if not is_known and not (in_request and "run_huey" in argv):
+        if not any(argv == process["command"] for process in running.values()):
             while name in running:
                 name = f"{name[:29]}_{len(running)}"
             running[name] = {"command": argv} | ({} if _WORKERS.intersection(argv) else {"single": True})

@@ -284,15 +284,14 @@ def test_settings_that_require_the_postgres_scheme(tmp_path: Path) -> None:
     assert module.index('.replace("postgresql:", "postgres:", 1)') < module.index("import *")
 
 
-def test_file_based_task_queue_runs_tasks_immediately(tmp_path: Path) -> None:
+def test_file_based_task_queue_moves_to_valkey_and_keeps_its_consumer(tmp_path: Path) -> None:
     files = {
         "shop/settings.py": f'{READS}HUEY = {{"huey_class": "huey.SqliteHuey", "filename": "tasks.db"}}\n',
         "Procfile": "tasks: python manage.py run_huey\n",
     }
     application, _, _ = inspected(tmp_path, files)
-    assert "processes" not in application
-    module = overlay_of(tmp_path)
-    assert 'HUEY["immediate"] = True' in module.splitlines()[-1]
+    assert application["job_queue"]
+    assert application["processes"]["tasks"]["command"][-1] == "run_huey"
 
 
 CELERY = {"shop/celery.py": 'app = Celery("shop")\n'}

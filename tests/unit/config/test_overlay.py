@@ -218,6 +218,17 @@ def test_the_overlay_sets_what_bulkhead_manages(python: Path, tmp_path: Path, ca
     assert project.problems() == set()
 
 
+def test_huey_moves_from_its_file_to_valkey(python: Path, tmp_path: Path) -> None:
+    huey = 'HUEY = {"huey_class": "huey.SqliteHuey", "filename": "tasks.db", "consumer": {"workers": 2}}'
+    project = Project(python, tmp_path, huey).inspect()
+    assert project.settings()["HUEY"] == {
+        "huey_class": "huey.PriorityRedisHuey",
+        "connection": {"url": project.environment["JOB_QUEUE_URL"]},
+        "consumer": {"workers": 2},
+        "immediate": False,
+    }
+
+
 def test_settings_in_classes_are_overridden_too(python: Path, tmp_path: Path) -> None:
     classes = """
 from configurations import Configuration, values
