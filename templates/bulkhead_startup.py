@@ -41,17 +41,38 @@ def _use_bucket(settings: object) -> None:
         values["_explicit_settings"].discard("DEFAULT_FILE_STORAGE")
 
 
+def _allow_idle_transactions(settings: object) -> None:
+    """Lifts the cluster's timeout for background work, which may wait for others in a transaction."""
+    if "BULKHEAD_BACKGROUND" not in os.environ or "DATABASE_HOST" not in os.environ:
+        return
+    for database in vars(settings)["DATABASES"].values():
+        if database.get("HOST") == os.environ["DATABASE_HOST"]:  # another server may refuse the option
+            options = database.setdefault("OPTIONS", {})
+            own = options.get("options", os.environ.get("PGOPTIONS", ""))
+            options["options"] = f"-c idle_in_transaction_session_timeout=0 {own}".strip()
+
+
 def _adapt_settings(conf: ModuleType) -> None:
     load = conf.Settings.__init__
 
     def load_with_defaults(settings: object, *args: object, **kwargs: object) -> None:
         load(settings, *args, **kwargs)
         _use_bucket(settings)
+        _allow_idle_transactions(settings)
 
     conf.Settings.__init__ = load_with_defaults
 
 
+def _keep_last_runs(beat: ModuleType) -> None:
+    """For a command with `single`, whose host has Bulkhead's programs in this directory."""
+    if programs := os.environ.get("BULKHEAD_PROGRAMS"):
+        sys.path.insert(0, programs)
+        importlib.import_module("bulkhead.node.application.last_runs").install(beat)
+        sys.path.remove(programs)
+
+
 _AFTER_IMPORT = {
+    "celery.beat": _keep_last_runs,
     "django.conf": _adapt_settings,
     "celery.app.base": lambda _module: importlib.import_module("bulkhead_celery"),
 }

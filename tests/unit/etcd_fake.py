@@ -58,6 +58,9 @@ class Store:
         if path == "kv/put":
             self.put(body)
             return {}
+        if path == "kv/deleterange":
+            self.keys.pop(body["key"], None)
+            return {}
         if path == "kv/range":
             first, end = (base64.b64decode(body[name]) for name in ("key", "range_end"))
             return {

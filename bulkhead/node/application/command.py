@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 POLL_SECONDS = 1.0
+BACKGROUND = {"BULKHEAD_BACKGROUND": "1"}  # tells bulkhead_startup.py that a process serves no requests
 
 
 def program_of(arguments: Sequence[str], environment: Mapping[str, str]) -> str:
@@ -30,6 +31,7 @@ class Command:
         self.stopped = False  # by systemd
         signal.signal(signal.SIGTERM, lambda *_: self._stop())
         program = program_of(arguments, environment)
+        environment = {**environment, **BACKGROUND}
         self._process = subprocess.Popen([program, *arguments[1:]], env=environment, start_new_session=True)
         self._pid = self._process.pid
         if self.stopped:

@@ -18,9 +18,11 @@ import sys
 import time
 from typing import Any
 
-from bulkhead.node.application.command import Command, how_it_ended, program_of
+from bulkhead.node.application import last_runs
+from bulkhead.node.application.command import BACKGROUND, Command, how_it_ended, program_of
 from bulkhead.node.etcd_gateway import EtcdError
 from bulkhead.node.instance import SUFFIX
+from bulkhead.node.launch import ROOT
 from bulkhead.node.lease import RENEW_SECONDS, Lease, LostError, Members, here
 from bulkhead.node.notify import notify
 
@@ -54,9 +56,9 @@ def main(arguments: list[str]) -> int:
 
 def run(entry: dict[str, Any]) -> int:
     """Replaces this process with the command, so signals and limits reach it directly."""
-    program = program_of(entry["command"], os.environ)
+    program, environment = program_of(entry["command"], os.environ), os.environ | BACKGROUND
     report_ready_later()
-    os.execve(program, [program, *entry["command"][1:]], os.environ)  # noqa: S606  # must not use a shell
+    os.execve(program, [program, *entry["command"][1:]], environment)  # noqa: S606  # must not use a shell
 
 
 def report_ready_later() -> None:
@@ -75,6 +77,8 @@ def run_single(entry: dict[str, Any]) -> int:
     members = Members(os.environ)
     directory = f"{members.prefix}processes/{entry['name']}/"
     lease = Lease(members, f"{directory}holder")
+    os.environ[last_runs.PROGRAMS] = str(ROOT)
+    os.environ[last_runs.DIRECTORY] = f"{members.prefix}last-runs/{entry['name']}/"
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     try:
         last = wait_for(lease, members, directory)
@@ -161,8 +165,7 @@ def set_alarm(lease: Lease) -> None:
 
 
 def prepare_state(environment: dict[str, str], *, is_own: bool) -> None:
-    """Clears the state directory if another host ran the command last. Its files are stale then, and `celery
-    beat` would repeat what that host has done."""
+    """Clears the state directory if another host ran the command last. Its files are stale then."""
     state = pathlib.Path(environment["STATE_DIRECTORY"])
     if not is_own:
         for path in state.iterdir():

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.node.application import error_log, task_signals
+from bulkhead.node.application.command import BACKGROUND
 from bulkhead.node.application.countdown import delay_in_broker
 from bulkhead.node.application.gates import CONSUMER, CONSUMES
 from bulkhead.node.application.prefetch import count_by_consumer
@@ -167,6 +168,7 @@ def main(arguments: list[str]) -> None:
         parser.add_argument(option, type=int, required=True)
     options = parser.parse_args(arguments)
 
+    os.environ.update(BACKGROUND)
     sys.path.insert(0, os.getcwd())  # the application; a script has only its own directory there
     from celery import signals
 

@@ -239,3 +239,36 @@ def test_state_files_are_cleared_after_another_host_ran(cluster: Cluster) -> Non
             host.process.terminate()
             host.process.wait(PATIENCE_SECONDS)
     assert observed == [("one", False), ("one", True), ("two", True), ("one", False)]
+
+
+# Prints the entries that are due, as `celery beat` would on this day, and then waits to be stopped.
+BEAT = """
+import datetime, os, sys, time
+from celery import Celery, beat
+app = Celery("shop", broker="memory://")
+app.conf.update(timezone="Europe/Amsterdam", result_expires=None)
+app.conf.beat_schedule = {"report": {"task": "report", "schedule": datetime.timedelta(days=14)}}
+day = int(open(sys.argv[1]).read())
+app.now = lambda: datetime.datetime(2030, 1, 1, tzinfo=app.timezone) + datetime.timedelta(days=day)
+sent = []
+app.send_task = lambda name, *args, **kwargs: sent.append(name)
+scheduler = beat.PersistentScheduler(app, schedule_filename=os.environ["CELERY_BEAT_SCHEDULE"])
+scheduler.tick(), scheduler.tick()
+print(len(sent), file=open(sys.argv[2], "a"), flush=True)
+time.sleep(600)
+"""
+
+
+def test_beat_keeps_its_intervals_across_hosts(cluster: Cluster, celery_python: Path) -> None:
+    day, log = cluster.folder / "day", settings(cluster.folder, "singles")
+    entry = {"name": "bot", "command": [str(celery_python), "-c", BEAT, str(day), str(log)]}
+    (cluster.folder / "settings.json").write_text(json.dumps({"processes": [], "singles": [entry]}))
+    log.touch()
+    with member(cluster.store, cluster.certificate) as server:
+        for turn, days in enumerate([0, 8, 15, 16, 23, 30], start=1):
+            day.write_text(str(days))
+            host = cluster.start(("one", "two")[turn % 2], server)
+            wait_until(lambda turn=turn: len(log.read_text().split()) == turn, f"beat runs on day {days}")
+            host.process.terminate()
+            host.process.wait(PATIENCE_SECONDS)
+    assert log.read_text().split() == list("001001")

@@ -17,6 +17,7 @@ from bulkhead.config.backups import UploadsBucket
 from bulkhead.config.description.checks import Checks
 from bulkhead.config.description.derived_settings import derived_settings
 from bulkhead.errors import RefusedError
+from bulkhead.node.application.command import BACKGROUND
 from bulkhead.node.build_release.release import add_modules
 from bulkhead.node.release import settings_check
 from bulkhead.operations.releases.build import modules
@@ -227,6 +228,23 @@ def test_huey_moves_from_its_file_to_valkey(python: Path, tmp_path: Path) -> Non
         "consumer": {"workers": 2},
         "immediate": False,
     }
+
+
+def test_only_background_work_may_idle_in_a_transaction(python: Path, tmp_path: Path) -> None:
+    databases = """
+DATABASES = {
+    "default": {"HOST": os.environ["DATABASE_HOST"], "OPTIONS": {"options": "-c search_path=shop"}},
+    "other": {"HOST": "elsewhere.example"},
+}
+"""
+    project = Project(python, tmp_path, databases)
+
+    def options() -> list[str | None]:
+        return [each.get("OPTIONS", {}).get("options") for each in project.settings()["DATABASES"].values()]
+
+    assert options() == ["-c search_path=shop", None]
+    project.environment |= BACKGROUND
+    assert options() == ["-c idle_in_transaction_session_timeout=0 -c search_path=shop", None]
 
 
 def test_settings_in_classes_are_overridden_too(python: Path, tmp_path: Path) -> None:
