@@ -105,9 +105,8 @@ class Volume(Model):
     export: AbsolutePath | None = Field(
         None, description="Directory on the filer where the device is mounted, and that is exported."
     )
-    peer: InventoryName | None = Field(
-        None, description="A second filer, which keeps a live copy on a device with the same path."
-    )
+    peer: InventoryName | None = Field(None, description="A second filer, which keeps a live copy.")
+    peer_device: Device | None = Field(None, description="Block device on the peer. Default: `device`.")
     address: Address | None = Field(
         None, description="With `peer`: the virtual IP that clients mount. It moves between the two filers."
     )

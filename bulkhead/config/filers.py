@@ -102,7 +102,8 @@ def volumes_on(volumes: Iterable[Mapping[str, Any]], filer: str, environment: st
     """A filer's volumes, each with the UUID and the unit of its file system."""
     return [
         {
-            **{name: volume[name] for name in ("id", "device", "export", "state")},
+            **{name: volume[name] for name in ("id", "export", "state")},
+            "device": (filer == volume.get("peer") and volume.get("peer_device")) or volume["device"],
             "uuid": file_system_id(environment, volume["id"]),
             "unit": unit_of(volume["export"]) + ".mount",
         }

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import stat
+import struct
 from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
@@ -27,6 +28,8 @@ LAST_BYTES = MEBIBYTE
 NOTHING_FOUND = 2  # blkid(8)
 BLOCK = 4096
 MAX_INODES = 2**32 - 1
+# In the last block of DRBD's metadata, after a clean and an unclean stop.
+DRBD_MAGICS, DRBD_MAGIC_OFFSET = (b"\x83\x74\x02\x6b", b"\x83\x74\x02\x6c"), 60
 
 
 class Refused(Exception):
@@ -80,18 +83,34 @@ def refuse_if_used(device: str) -> None:
         raise Refused(f"{device} is in use ({error.strerror}): check `lsblk {device}`") from None
 
 
+def _is_replica(device: str, fields: dict[str, str]) -> bool:
+    """blkid finds DRBD's metadata only at the end. On an enlarged disk, it still follows the file system."""
+    if fields.get("TYPE") != "ext4":
+        return fields.get("TYPE") == "drbd"
+    with open(device, "rb", buffering=0) as file:
+        superblock = os.pread(file.fileno(), 1024, 1024)
+        low, shift, high = (struct.unpack_from("<I", superblock, offset)[0] for offset in (4, 24, 336))
+        end = (high << 32 | low) * (1024 << shift) // BLOCK * BLOCK
+        # Its bitmap has a bit for each block, and mkfs can leave a few MB unused.
+        offsets = range(end, end + end // (8 * BLOCK) + FIRST_BYTES, BLOCK)
+        return any(
+            os.pread(file.fileno(), 4, offset + DRBD_MAGIC_OFFSET) in DRBD_MAGICS for offset in offsets
+        )
+
+
 def has_file_system(module: AnsibleModule, device: str, uuid: str) -> bool:
     """Whether the volume's file system already exists. Raises Refused if the device has other content."""
     fields = signature(module, device)
+    if _is_replica(device, fields):
+        raise Refused(f"{device} belongs to a pair of filers. Set the volume's `peer` and `address`")
     if fields.get("TYPE") == "ext4" and fields.get("UUID") == uuid:
         return True
-    if fields.get("TYPE") == "drbd":
-        raise Refused(f"{device} belongs to a pair of filers. Set the volume's `peer` and `address`")
     if fields:
         names = [name for name in ("TYPE", "PTTYPE", "LABEL", "UUID") if name in fields]
         description = ", ".join(f"{name.lower()} {fields[name]}" for name in names) or "it has a signature"
         raise Refused(
             f"{device} is not empty: {description}. "
+            "A disk's name can change at boot, so first check that it is the right one in /dev/disk/by-id. "
             f"If it is this volume's data, run `tune2fs -U {uuid} {device}`. "
             f"To erase it, run `wipefs --all {device}`"
         )
@@ -107,7 +126,7 @@ def has_file_system(module: AnsibleModule, device: str, uuid: str) -> bool:
 
 def _has_replica(module: AnsibleModule, device: str, uuid: str) -> bool:
     """Whether the device belongs to DRBD. Raises Refused if it has other content."""
-    if signature(module, device).get("TYPE") == "drbd":
+    if _is_replica(device, signature(module, device)):
         return True
     if has_file_system(module, device, uuid):
         raise Refused(

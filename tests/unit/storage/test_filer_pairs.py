@@ -56,6 +56,15 @@ def test_both_filers_have_the_volume_and_clients_mount_its_address() -> None:
     assert mounts_of([VOLUME], {"nfs1": "192.0.2.61"})[0]["source"] == "192.0.2.60:/srv/exports/volume1"
 
 
+def test_each_filer_can_name_its_own_disk() -> None:
+    volume = {**VOLUME, "peer_device": "/dev/disk/by-id/b"}
+    assert [volumes_on([volume], host, "lab")[0]["device"] for host in ("nfs1", "nfs2")] == [
+        "/dev/vdb",
+        "/dev/disk/by-id/b",
+    ]
+    assert problems(volume) == []
+
+
 def problems(
     volume: dict[str, Any], *others: dict[str, Any], peer: str = "192.0.2.62", **common: Any
 ) -> list[str]:

@@ -147,3 +147,18 @@ def test_volume_of_a_single_filer_is_not_overwritten_by_a_pair(nfs_volume: Any, 
     subprocess.run(["/sbin/mkfs.ext4", "-q", "-U", UUID, disk], check=True)
     with pytest.raises(nfs_volume.Refused, match=r"volumes\.evacuate"):
         nfs_volume._has_replica(Module, str(disk), UUID)
+
+
+def test_replica_is_recognized_on_an_enlarged_disk(nfs_volume: Any, disk: Path) -> None:
+    subprocess.run(
+        ["/sbin/mkfs.ext4", "-q", "-b", "4096", "-U", UUID, disk, f"{SIZE // 1024 - 40}k"], check=True
+    )
+    with disk.open("r+b", buffering=0) as file:
+        file.seek(SIZE - 4096 + nfs_volume.DRBD_MAGIC_OFFSET)
+        file.write(nfs_volume.DRBD_MAGICS[1])
+        assert nfs_volume.signature(Module, str(disk))["TYPE"] == "drbd"
+        file.truncate(2 * SIZE)
+    assert nfs_volume.signature(Module, str(disk))["TYPE"] == "ext4"
+    assert nfs_volume._has_replica(Module, str(disk), UUID) is True
+    with pytest.raises(nfs_volume.Refused, match="belongs to a pair"):
+        nfs_volume.has_file_system(Module, str(disk), UUID)
