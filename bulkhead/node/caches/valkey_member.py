@@ -149,10 +149,10 @@ class Watch:
             self._flush_stale_data(info)
 
     def _require_replicas(self, info: Seen | None, count: int) -> None:
-        """Makes Valkey refuse writes unless it has heard from this many replicas in the last second."""
+        """Makes Valkey refuse writes unless it has heard from this many replicas in the last two seconds."""
         if info and info.is_persistent and (count or "min_slaves_good_slaves" in info.facts):
             self._valkey.call(
-                "CONFIG", "SET", "min-replicas-to-write", str(count), "min-replicas-max-lag", "1"
+                "CONFIG", "SET", "min-replicas-to-write", str(count), "min-replicas-max-lag", "2"
             )
 
     def _keep(self, info: Seen | None) -> None:
