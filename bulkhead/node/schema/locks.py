@@ -144,9 +144,7 @@ class Waiter:
             pid, _, table, user, program, state, age, _ = holders[0]
             facts = ", ".join(filter(None, (f"user {user}", program, state, age and f"for {age} s")))
             blocker = f"a lock on {table} that session {pid} holds ({facts})"
-            hint = (
-                f"let it finish, or end it in `bulkhead db.shell` with: SELECT pg_terminate_backend({pid});"
-            )
+            hint = f"let it finish, or run as the database's superuser: SELECT pg_terminate_backend({pid});"
         if gives_up:
             raise Refusal(f"gave up waiting for {blocker}; {hint}")
         if holders and self.reported != holders[0][1]:
