@@ -5,12 +5,13 @@ set :deploy_to, "/srv/cap"
 set :repo_url, "/srv/cap/journal.bundle"
 set :branch, "main"
 
+PROCESSES = ENV.fetch("PROCESSES", "2") # as many as Bulkhead runs
 LIVE = "/srv/journal/current"
 SETTINGS = "-p User=journal -p EnvironmentFile=#{LIVE}/etc/environment"
 SERVICES = {
   "cap-web" => ["Requires=journal-web.socket", "Sockets=journal-web.socket", "Type=notify",
-                "ExecStart=#{LIVE}/venv/bin/gunicorn --workers 2 --threads 4 --keep-alive 0 --no-control-socket journal.wsgi"],
-  "cap-worker" => ["", "ExecStart=#{LIVE}/venv/bin/celery --app journal worker --concurrency 2 " \
+                "ExecStart=#{LIVE}/venv/bin/gunicorn --workers #{PROCESSES} --threads 4 --keep-alive 0 --no-control-socket journal.wsgi"],
+  "cap-worker" => ["", "ExecStart=#{LIVE}/venv/bin/celery --app journal worker --concurrency #{PROCESSES} " \
                        "--without-gossip --without-mingle --without-heartbeat"]
 }.freeze
 
