@@ -42,8 +42,10 @@ def backed_up_on(
     clients: Sequence[str],
     key: str,
     stores: Sequence[Mapping[str, Any]],
+    uploads: str = "",
 ) -> list[dict[str, Any]]:
-    """The volumes that this host backs up, as bulkhead/node/volume_backup/settings.py reads them."""
+    """The volumes that this host backs up, as bulkhead/node/volume_backup/settings.py reads them. `uploads`
+    is the id of the volume that has them."""
     all_volumes = list(volumes)
     hosts = hosts_of(all_volumes, clients)
     return [
@@ -54,6 +56,7 @@ def backed_up_on(
             **({"key": volume["key"]} if "key" in volume else {}),
             **({"standby_for": volume["address"]} if volume.get("standby") == host else {}),
             **({"paired": True} if volume.get("peer") else {}),
+            **({"hourly": True} if "key" in volume or volume["id"] == uploads else {}),
             "password": derived(key, volume["id"], "backups"),
             "stores": [_store(store, volume["id"], key) for store in stores],
         }

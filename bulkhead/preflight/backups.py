@@ -10,7 +10,7 @@ ROLE = "pgbackrest"
 LIMITS = (
     ("pgbackrest_hour", 0, 23),
     ("pgbackrest_full_days", 1, 90),
-    ("pgbackrest_kept_days", 1, 3650),
+    ("pgbackrest_kept_days", 0, 3650),
     ("pgbackrest_waiting_megabytes", 64, 10**8),
     ("pgbackrest_processes", 1, 64),
 )

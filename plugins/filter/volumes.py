@@ -84,9 +84,11 @@ def volume_units(volumes: Any, template: str, ending: str = "") -> list[dict[str
     ]
 
 
-def volume_backups(volumes: Any, host: Any, clients: Any, key: Any, places: Any) -> list[dict[str, Any]]:
-    """`volumes | volume_backups(inventory_hostname, clients, key, hosts | volume_stores(...))`."""
-    return backed_up_on(plain(volumes), str(host), plain(clients), str(key), plain(places))
+def volume_backups(
+    volumes: Any, host: Any, clients: Any, key: Any, places: Any, uploads: Any
+) -> list[dict[str, Any]]:
+    """`volumes | volume_backups(inventory_hostname, clients, key, hosts | volume_stores(...), uploads)`."""
+    return backed_up_on(plain(volumes), str(host), plain(clients), str(key), plain(places), str(uploads))
 
 
 def volume_stores(hosts: Any, port: int, bucket: Any, keys: Any, environment: str) -> list[dict[str, Any]]:

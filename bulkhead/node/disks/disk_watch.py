@@ -19,6 +19,7 @@ from bulkhead.node.processes import capture
 _POLL_SECONDS = 0.5
 _MEASURE_SECONDS = 30
 _REPOSITORY = "/var/lib/pgbackrest"
+_RESTORED_COPIES = "/var/lib/postgresql/restore/*/data"
 # du counts a file once, under the first path that has it.
 _USERS = {
     "volume backups": f"{_REPOSITORY}/volumes",
@@ -41,7 +42,12 @@ _USERS = {
 
 def _publish() -> None:
     if os.path.exists(_REPOSITORY):
-        space = {"free": shutil.disk_usage(_REPOSITORY).free, "reserve": reserve_bytes(_REPOSITORY)}
+        space = {
+            "free": shutil.disk_usage(_REPOSITORY).free,
+            "reserve": reserve_bytes(_REPOSITORY),
+            # Old backups then expire early. Whoever has restored a copy is about to need them.
+            "is_short": _is_filling_up(_REPOSITORY) and not glob.glob(_RESTORED_COPIES),
+        }
         replace(DISK_STATE / "config", json.dumps(space))  # restic's server serves only a file of this name
     for path in glob.glob("/run/request-queue*/admin.sock"):
         # Half, because the application may store its own copy of each upload.

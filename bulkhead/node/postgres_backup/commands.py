@@ -133,6 +133,8 @@ class Round:
             refresh()
             expires = self._options.what != BEFORE_RESTORE
             earlier = [backup for database in databases[:-1] for backup in database.backups]
+            if self._options.what == "due":  # first, because the backup may not fit otherwise
+                repository.make_room(backups, earlier, self._options.min_kept_days)
             repository.back_up(
                 kind,
                 lost,
@@ -144,7 +146,10 @@ class Round:
             lost = None
             backups = repository.inspect()[0]
             if expires and earlier:
-                backups = self._expire(repository, backups, earlier)
+                repository.expire(
+                    expired(backups, time.time(), self._options.kept_days), [*earlier, *backups]
+                )
+                backups = repository.inspect()[0]
             status |= {"backups": [asdict(backup) for backup in backups], "lost_since": None}
         refresh()
 
@@ -173,14 +178,6 @@ class Round:
         """Whether all earlier backups are gone. An operator who asks for a backup has noticed that."""
         is_empty = not any(status["backups"] for status in self._states.values())
         return self._options.what == "due" and self._member.was_backed_up and is_empty
-
-    def _expire(self, repository: Repository, backups: list[Backup], earlier: list[Backup]) -> list[Backup]:
-        """Applies the retention to this database only. pgBackRest would delete those of earlier ones
-        first."""
-        fulls = sum(backup.kind == "full" for backup in (*earlier, *backups))
-        for number, backup in enumerate(expired(backups, time.time(), self._options.kept_days), 1):
-            repository.expire(backup.label, fulls_left=fulls - number)
-        return repository.inspect()[0]
 
     def _kind(self, backups: list[Backup], lost: int | None) -> Kind | None:
         if self._options.what != "due":
@@ -217,7 +214,8 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--repository", action="append", required=True, help="name of a host or a bucket")
     parser.add_argument("--hour", type=int, required=True)
     parser.add_argument("--full-days", type=int, required=True)
-    parser.add_argument("--kept-days", type=int, default=7)
+    parser.add_argument("--kept-days", type=int, default=35)
+    parser.add_argument("--min-kept-days", type=int, default=7, help="while a repository is short of space")
     options = parser.parse_args(arguments)
     is_tick = options.what == "tick"
     if is_tick:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node.postgres_backup.plan import Backup, Kind, backup_of
+from bulkhead.node.postgres_backup.plan import Backup, Kind, backup_of, expired
 from bulkhead.node.processes import capture
 
 PGBACKREST = "/usr/bin/pgbackrest"
@@ -28,6 +28,7 @@ CONNECT_SECONDS = 4
 READABLE = (0, 1, 2, 3)
 LOCKED = "unable to acquire lock"
 LOCK_POLL_SECONDS = 0.5
+DISK_SPACE = "disk-space"  # on a repository host: a link to what disks/disk_watch.py publishes
 
 
 class BackupError(Exception):
@@ -141,6 +142,13 @@ class Repository:
         """A text file, decrypted. Empty if it does not exist."""
         return _run(*self._command("repo-get", "--ignore-missing", path), good=(0, 1))
 
+    def _is_short_of_space(self) -> bool:
+        """False for a bucket, and in doubt."""
+        try:
+            return bool(json.loads(self.run("repo-get", "--raw", DISK_SPACE))["is_short"])
+        except (BackupError, ValueError, KeyError):
+            return False
+
     def create(self) -> None:
         """Prepares the repository for this cluster."""
         self._write("stanza-create")
@@ -175,11 +183,22 @@ class Repository:
         if process.returncode:
             raise BackupError(reason(output))
 
-    def expire(self, label: str, *, fulls_left: int) -> None:
-        """Deletes a full backup, those that depend on it, and the WAL that no other backup needs."""
-        keep = f"--repo{self.number}-retention"
-        options = (f"--set={label}", f"{keep}-full-type=count", f"{keep}-full={fulls_left}")
-        _run(*self._command("expire", *options), seconds=None)
+    def expire(self, old: list[Backup], present: list[Backup]) -> None:
+        """Deletes full backups, those that depend on them, and the WAL that no other backup needs.
+
+        pgBackRest's own retention would delete those of earlier databases first.
+        """
+        keep, fulls = f"--repo{self.number}-retention", sum(backup.kind == "full" for backup in present)
+        for number, backup in enumerate(old, 1):
+            options = (f"--set={backup.label}", f"{keep}-full-type=count", f"{keep}-full={fulls - number}")
+            _run(*self._command("expire", *options), seconds=None)
+
+    def make_room(self, backups: list[Backup], earlier: list[Backup], min_kept_days: int) -> None:
+        """Expires the oldest full backup early if the disk is filling up. Those of earlier databases stay."""
+        oldest = expired(backups, time.time(), min_kept_days)[:1]
+        if oldest and self._is_short_of_space():
+            print(f"{self.name} is short of space. Expiring {oldest[0].label}", flush=True)
+            self.expire(oldest, [*earlier, *backups])
 
 
 def databases_of(stanza: str, info: dict[str, Any]) -> list[Database]:

@@ -24,6 +24,7 @@ from bulkhead.node.volume_backup.settings import Settings, Store, Volume
 NOT_OF_THE_VOLUME = (RESTORED, "lost+found")
 PRUNE_SECONDS = 7 * DAY_SECONDS
 PROGRESS_SECONDS = 20
+_HOURLY_SECONDS = 55 * 60  # the timer fires every ten minutes
 _CHECK_SECONDS = 3
 # Each attempt fills the disk to its reserve, which stops uploads for a while.
 _FULL_DISK_RETRY_SECONDS = 6 * 3600
@@ -38,12 +39,13 @@ class EmptyVolumeError(VolumeError):
 
 
 def due(settings: Settings) -> bool:
-    """Backs up the volumes whose daily backup is due. Returns whether all succeeded."""
+    """Backs up the volumes whose backup is due. Returns whether all succeeded."""
     succeeded = True
     for volume in settings.volumes:
         if (volume.standby_for or volume.paired) and not standby.take_turn(settings, volume):
             continue
-        cutoff = last_due(time.time(), settings.hour, volume.id)
+        now = time.time()
+        cutoff = now - _HOURLY_SECONDS if volume.hourly else last_due(now, settings.hour, volume.id)
         saved = state.read(volume.id)
         cutoff = max(cutoff, int(saved.get("restored", {}).get("at", 0)))
         known = saved.get("stores", {})
@@ -62,7 +64,7 @@ def _is_due(known: dict[str, Any], cutoff: float) -> bool:
 def replace_missing(settings: Settings) -> None:
     """Reports each backup host that lacks a repository, as a rebuilt one does, and backs up to it."""
     if not _missing(settings):
-        return  # without the lock, which would make a daily backup skip its turn
+        return  # without the lock, which would make a due backup skip its turn
     with state.locked():
         missing = _missing(settings)
         for volume, store in missing:
@@ -92,11 +94,15 @@ def _lacks_repository(settings: Settings, store: Store) -> bool:
     return _config_of(settings, store, *login)[0] == NOT_FOUND
 
 
-def _require_disk_space(settings: Settings, store: Store) -> None:
+def _disk_space(settings: Settings, store: Store) -> dict[str, int]:
     """A backup host with a disk budget serves its free space like a repository (disks/disk_watch.py)."""
     status, content = _config_of(settings, store, "_disk", store.space_password)
-    if status == OK:
-        require_reserve(store.name, **json.loads(content))
+    return dict(json.loads(content)) if status == OK else {}
+
+
+def _require_disk_space(settings: Settings, store: Store) -> None:
+    if space := _disk_space(settings, store):
+        require_reserve(store.name, space["free"], space["reserve"])
 
 
 def _config_of(settings: Settings, store: Store, user: str, password: str) -> tuple[int, bytes]:
@@ -158,7 +164,8 @@ def _publish(volume: Volume, store: Store, **changes: Any) -> None:
 def _send(settings: Settings, volume: Volume, store: Store, accept_deletions: bool) -> None:
     restic = Restic(volume, store, settings.ca_file, state.CACHE)
     restic.prepare()
-    good = history.last_good(restic.snapshots())
+    snapshots = restic.snapshots()
+    good = history.last_good(snapshots)
     if not is_available(volume):
         raise VolumeError(f"{volume.path} is not mounted")
     at = time.time()
@@ -182,7 +189,10 @@ def _send(settings: Settings, volume: Volume, store: Store, accept_deletions: bo
             restic.back_up(at, file, report, parent=good, accepted=accepted)
     except ReserveError:
         restic.run("unlock")
-        restic.run("prune", "--max-repack-size=0")  # deletes what this attempt has sent
+        # The retention runs only after a backup, which may not fit until this has made room.
+        if good and good == snapshots[-1] and _disk_space(settings, store).get("is_short"):
+            restic.forget(history.expired(snapshots, _kept_days(settings, snapshots, is_short=True)))
+        restic.run("prune", "--max-repack-size=0")  # also deletes what this attempt has sent
         raise
     _apply_retention(settings, volume, store, restic)
     if mirror_error:
@@ -194,11 +204,15 @@ def _apply_retention(settings: Settings, volume: Volume, store: Store, restic: R
     snapshots = restic.snapshots()
     newest, good = snapshots[-1], history.good(snapshots)[-1]
     pruned = state.read(volume.id).get("stores", {}).get(store.name, {}).get("pruned") or 0
-    prunes = newest == good and time.time() - pruned > PRUNE_SECONDS
+    is_short = bool(_disk_space(settings, store).get("is_short"))
+    prunes = newest == good and time.time() - pruned > (DAY_SECONDS if is_short else PRUNE_SECONDS)
     suspect = ""
     if newest == good:
-        keep_last = history.count_to_keep(snapshots, settings.kept_days)
-        restic.forget(settings.kept_days, prune=prunes, keep_last=keep_last)
+        restic.forget(
+            history.expired(snapshots, _kept_days(settings, snapshots, is_short=is_short and prunes))
+        )
+        if prunes:
+            restic.run("prune")
         snapshots = restic.snapshots()
     else:
         suspect = (
@@ -216,6 +230,14 @@ def _apply_retention(settings: Settings, volume: Volume, store: Store, restic: R
         suspect=suspect,
         **({"pruned": time.time()} if prunes else {}),
     )
+
+
+def _kept_days(settings: Settings, snapshots: list[Snapshot], *, is_short: bool) -> float:
+    """A store that is short of space gives up its oldest week, as it does of the databases' backups."""
+    if not is_short or settings.min_kept_days is None:
+        return settings.kept_days
+    covered = min((snapshots[-1].at - snapshots[0].at) / DAY_SECONDS, settings.kept_days)
+    return max(covered - 7, settings.min_kept_days)
 
 
 def _is_restored(volume: Volume, good: Snapshot) -> bool:

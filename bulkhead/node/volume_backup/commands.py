@@ -2,7 +2,7 @@
 
 The service volume-backup@WORD calls it with one of these actions:
 
-    due            backs up each volume whose daily backup is due; a timer starts it every few minutes
+    due            backs up each volume whose backup is due; a timer starts it every few minutes
     missing        backs up to each backup host that has no repository; a timer starts it every minute
     now, now-ID    backs up all volumes, or one
     accept-ID      backs up one volume, and marks the snapshot as good although most files are gone

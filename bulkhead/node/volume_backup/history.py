@@ -1,4 +1,4 @@
-"""Which snapshots of a volume are good, and how many of them retention keeps. Pure functions.
+"""Which snapshots of a volume are good, and which of them retention keeps. Pure functions.
 
 A snapshot is suspect if it lacks more than half of the files of the last good one: the volume was probably
 lost or rebuilt. The verdict follows from the snapshots alone, so a rebuilt host reaches the same one.
@@ -10,6 +10,8 @@ from collections.abc import Iterable, Sequence
 
 from bulkhead.node.postgres_backup.plan import DAY_SECONDS
 from bulkhead.node.volume_backup.restic import Snapshot
+
+ALL_KEPT_DAYS = 7  # of older snapshots, one a day is kept
 
 
 def required_files(snapshot: Snapshot) -> int:
@@ -41,11 +43,18 @@ def last_good(snapshots: Iterable[Snapshot]) -> Snapshot | None:
     return next(reversed(good(snapshots)), None)
 
 
-def count_to_keep(snapshots: Sequence[Snapshot], days: int) -> int:
-    """The number of newest snapshots that reach back to the last good one before the retention period.
+def expired(snapshots: Sequence[Snapshot], days: float) -> list[Snapshot]:
+    """Those before the last good one ahead of the retention period, and most that are over a week old.
 
-    restic counts the period from the newest snapshot. After a pause, that alone would expire all others.
+    `snapshots` are oldest first, and the period ends with the newest.
     """
-    start = snapshots[-1].at - days * DAY_SECONDS
-    older = [snapshot for snapshot in good(snapshots) if snapshot.at < start]
-    return len(snapshots) - (snapshots.index(older[-1]) if older else 0)
+    newest, sound = snapshots[-1].at, good(snapshots)
+    start = max((snapshot.at for snapshot in sound if snapshot.at < newest - days * DAY_SECONDS), default=0)
+    needed = [snapshot for snapshot in snapshots if snapshot.at >= start]
+    last_of_day = {(snapshot.at // DAY_SECONDS, snapshot in sound): snapshot for snapshot in needed}
+    kept = {*last_of_day.values(), needed[0]}
+    kept |= {snapshot for snapshot in needed if snapshot.at >= newest - ALL_KEPT_DAYS * DAY_SECONDS}
+    # The last state before a mass deletion. Without it, a suspect snapshot would also count as good.
+    parents = {snapshot.parent for snapshot in needed if snapshot.accepted or snapshot not in sound}
+    kept |= {snapshot for snapshot in needed if snapshot.accepted or snapshot.id in parents}
+    return [snapshot for snapshot in snapshots if snapshot not in kept]

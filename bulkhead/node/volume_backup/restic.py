@@ -187,10 +187,9 @@ class Restic:
         if process.returncode not in (0, NOT_ALL_FILES) or (process.returncode and serious):
             raise ResticError(_one_line((serious or errors or [f"exit code {process.returncode}"])[0]))
 
-    def forget(self, days: int, *, prune: bool, keep_last: int = 1) -> None:
-        # The last one before the oldest time that can be restored is needed too.
-        policy = (f"--keep-within={days + 1}d", f"--keep-last={keep_last}")
-        self.run("forget", "--group-by=", *policy, *(["--prune"] if prune else []))
+    def forget(self, snapshots: Sequence[Snapshot]) -> None:
+        if snapshots:
+            self.run("forget", *(snapshot.id for snapshot in snapshots))
 
     def dump(self, snapshot: Snapshot, path: str) -> Iterator[str]:
         """The lines of a file."""

@@ -37,6 +37,7 @@ class Volume:
     bucket: Bucket | None = None  # of the object store; `media` is then only its mirror
     standby_for: str = ""  # this host backs it up only while the object store at this address is down
     paired: bool = False  # this host backs it up only while it is the primary of its pair
+    hourly: bool = False  # otherwise daily
 
     def refresh(self) -> str:
         """Updates the mirror. Returns an error if single files failed, which must not block all backups."""
@@ -68,6 +69,7 @@ class Settings:
     sample_bytes: int  # of a drill
     ca_file: str = ""
     user: str = ""  # owner of the volumes' files, on clients of a file system where root cannot read them
+    min_kept_days: int | None = None  # while a backup host is short of space
 
     def volume(self, id: str) -> Volume:
         return next(volume for volume in self.volumes if volume.id == id)
@@ -94,6 +96,7 @@ def load(file: Path = FILE) -> Settings:
             bucket=Bucket(volume["key"]) if "key" in volume else None,
             standby_for=volume.get("standby_for", ""),
             paired=volume.get("paired", False),
+            hourly=volume.get("hourly", False),
         )
         for volume in config["volumes"]
     )
@@ -104,4 +107,5 @@ def load(file: Path = FILE) -> Settings:
         sample_bytes=config["sample_megabytes"] * 10**6,
         ca_file=config["ca_file"],
         user=config["user"],
+        min_kept_days=config.get("min_kept_days"),
     )

@@ -1,5 +1,7 @@
 """Restores work after the repository has changed: replaced, one of two down, or with missing WAL."""
 
+import json
+import shlex
 import subprocess
 from collections.abc import Iterator
 from os import environ
@@ -25,12 +27,21 @@ from backups import (
 
 from bulkhead.cluster.etcd import Etcd
 from bulkhead.cluster.ledger import PREFIX
+from bulkhead.config.places import FILES
 from bulkhead.node.etcd_gateway import encode, end_of
 from tests.scenario import only_long, wait_until
 
 pytestmark = only_long
 STORE = "/var/lib/pgbackrest"
 SECOND = "lb2"
+# What precedes a daily backup, as if the backups were over a week old.
+MAKE_ROOM = """
+import sys
+sys.path.insert(0, "/usr/local/lib/bulkhead/installed")
+from bulkhead.node.postgres_backup import repository
+(store,) = repository.configured("backups")
+store.make_room(store.inspect()[0], [], min_kept_days=0)
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -157,4 +168,37 @@ def test_restore_works_with_one_of_two_repositories_down(two_repositories: None)
     on_node(REPOSITORY, "systemctl start pgbackrest")
     switch_wal()
     work()
+    assert not finds("backup_failed")
+
+
+def test_repository_that_is_short_of_space_gives_up_its_oldest_backup() -> None:
+    def fulls() -> list[str]:
+        return [backup["label"] for backup in backups() if backup["type"] == "full"]
+
+    def make_room(is_short: bool) -> None:
+        space = json.dumps({"free": 10**12, "reserve": 0, "is_short": is_short})
+        on_node(REPOSITORY, f"echo '{space}' >/run/bulkhead-disk/config")
+        on_node(leader(), f"cd / && runuser -u postgres -- python3 -I -c {shlex.quote(MAKE_ROOM)}")
+
+    work("full")
+    work("full")
+    before = fulls()
+    on_node(
+        REPOSITORY, "mkdir -p /run/bulkhead-disk; systemctl stop bulkhead-disk; systemctl restart pgbackrest"
+    )
+    try:
+        wait_until(backups, 60, "the repository responds")
+        make_room(False)
+        assert fulls() == before
+        make_room(True)
+        assert fulls() == before[1:]
+    finally:
+        on_node(REPOSITORY, "rm /run/bulkhead-disk/config; systemctl start bulkhead-disk || true")
+
+
+def test_converge_keeps_the_backup_key() -> None:
+    command = ["ansible-playbook", "playbooks/databases.yml", "-e", f"postgres_backup_key={'x' * 20}"]
+    result = subprocess.run(command, cwd=FILES, capture_output=True, text=True, check=False)
+    assert (result.returncode != 0, "postgres_backup_key differs" in result.stdout) == (True, True)
+    work("incr")
     assert not finds("backup_failed")

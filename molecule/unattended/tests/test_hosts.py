@@ -62,6 +62,7 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load):
     host = "host3"
     if status()["database"]["leader"] != host:
         bulkhead("db.switchover", host, "--yes")
+    bulkhead("volumes.backup", "uploads", "--yes")  # so that none is due for an hour
     wait_until_alerts_clear()
     webhook, message = Webhook(), f"last error at {time.time()}"
 
@@ -94,8 +95,8 @@ def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load):
 def assert_standby_backs_up_the_uploads():
     before = on("host1", SNAPSHOTS)
     on("host2", "systemctl stop volume-backup.timer")  # `start` would join the timer's run
-    on("host2", f"systemctl start volume-backup@due && test ! -e {MIRROR}")  # today's backup exists
-    # As if a day had passed.
+    on("host2", f"systemctl start volume-backup@due && test ! -e {MIRROR}")  # this hour's backup exists
+    # As if an hour had passed.
     on("host2", """sed -i -E 's/"last": [0-9.]+/"last": 1/g' /var/lib/bulkhead-volume-backup/uploads.json""")
     on("host2", f"systemctl start volume-backup@due && test -e {MIRROR}/numbered")
     on("host2", "systemctl start volume-backup.timer")

@@ -6,6 +6,9 @@
 # Encrypts the backups. Without a key, the role does nothing. Keep a copy of it outside of the cluster.
 pgbackrest_key: ""
 
+# Earlier keys. The role replaces a host's key only if it is among these, because its backups still need it.
+pgbackrest_old_keys: []
+
 # Hosts with a repository. Each stores every backup.
 pgbackrest_hosts: []
 
@@ -26,8 +29,9 @@ pgbackrest_hour: 2
 # Days between full backups. The backups in between contain only changes.
 pgbackrest_full_days: 7
 
-# The window for point-in-time recovery. It needs space for about two compressed full backups and two weeks of changes.
-pgbackrest_kept_days: 7
+# The window for point-in-time recovery. 0: 35 days, so that damage can be undone after a holiday, and down to 7 while a
+# repository host is short of space.
+pgbackrest_kept_days: 0
 
 # While a repository is unreachable, the primary queues WAL up to this size, and then drops it. It does so earlier if
 # its free disk space falls below postgres_reserved_disk_megabytes.

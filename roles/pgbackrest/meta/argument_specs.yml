@@ -31,6 +31,12 @@ argument_specs:
         default: ""
         no_log: true
         description: Encryption key of the backups. They cannot be read without it.
+      pgbackrest_old_keys:
+        type: list
+        elements: str
+        default: []
+        no_log: true
+        description: Earlier keys. The role replaces no other key on a host.
       pgbackrest_hosts:
         type: list
         elements: dict
@@ -86,8 +92,8 @@ argument_specs:
         description: Days between full backups.
       pgbackrest_kept_days:
         type: int
-        default: 7
-        description: The window for point-in-time recovery.
+        default: 0
+        description: The window for point-in-time recovery. With 0 it is 35 days, or down to 7 on a disk that fills up.
       pgbackrest_waiting_megabytes:
         type: int
         default: 8192

@@ -26,3 +26,25 @@
     __pgbackrest_eligible: "{{ groups | tier_hosts(group='databases') + groups | tier_hosts(group='builders') }}"
   when: not pgbackrest_s3 and __pgbackrest_left | length > 0 and groups | tier_hosts(group='backups') | length == 0
   any_errors_fatal: true
+
+- name: Read the digest of the host's backup key
+  ansible.builtin.command:
+    argv:
+      - sh
+      - -c
+      - grep --no-messages '^repo1-cipher-pass=' /etc/pgbackrest/pgbackrest.conf | cut -d= -f2- | head -c -1 | sha256sum
+  check_mode: false # read-only
+  changed_when: false # read-only
+  register: __pgbackrest_present_key
+
+- name: Refuse to replace a backup key that the secrets lack
+  ansible.builtin.assert:
+    that:
+      - __pgbackrest_present_key.stdout[:64] in __pgbackrest_known_keys | map('hash', 'sha256') | list
+    quiet: true
+    fail_msg: >-
+      postgres_backup_key differs from the key on {{ inventory_hostname }}, which the existing backups need. Restore
+      the earlier secrets file, or see docs/passwords.md.
+  vars:
+    __pgbackrest_known_keys: "{{ ['', pgbackrest_key] + pgbackrest_old_keys }}" # a new host has none
+  any_errors_fatal: true

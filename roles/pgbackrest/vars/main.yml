@@ -6,3 +6,6 @@ __pgbackrest_restore: /usr/local/lib/bulkhead/database-restore
 # On a database host, pgbackrest.conf has the member's settings.
 __pgbackrest_is_member: "{{ inventory_hostname in pgbackrest_members | map(attribute='name') }}"
 __pgbackrest_server_settings: /etc/pgbackrest/{{ 'repository' if __pgbackrest_is_member else 'pgbackrest' }}.conf
+
+__pgbackrest_kept_days: "{{ pgbackrest_kept_days | int or 35 }}"
+__pgbackrest_min_kept_days: "{{ pgbackrest_kept_days | int or 7 }}"

@@ -21,11 +21,11 @@ argument_specs:
       volume_backups_hour:
         type: int
         default: 3
-        description: Hour of the daily backup.
+        description: Hour of the daily backup. Uploads are backed up hourly.
       volume_backups_kept_days:
         type: int
-        default: 7
-        description: Days for which daily backups are kept.
+        default: 0
+        description: Days for which backups are kept. With 0 they are 35, or down to 7 on a disk that fills up.
       volume_backups_sample_megabytes:
         type: int
         default: 2000

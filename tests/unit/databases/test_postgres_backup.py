@@ -42,6 +42,23 @@ def test_last_due_time_is_at_the_hour_and_in_the_past() -> None:
     assert last_due(now, 2, "lab") != last_due(now, 2, "staging")
 
 
+@pytest.mark.parametrize(
+    ("ages", "space", "expired"),
+    [
+        ((29, 22, 15, 8, 1), '{"is_short": true}', ["--set=full-29"]),
+        ((29, 22, 15, 8, 1), '{"is_short": false}', []),
+        ((29, 22, 15, 8, 1), "", []),
+        ((8, 1), '{"is_short": true}', []),
+    ],
+)
+def test_full_disk_expires_the_oldest_backup_but_keeps_a_week(monkeypatch, ages, space, expired) -> None:
+    arguments: list[str] = []
+    monkeypatch.setattr(repository.time, "time", lambda: DUE)
+    monkeypatch.setattr(repository, "_run", lambda *command, **_: arguments.extend(command) or space)
+    repository.Repository("shop", 1, "host1").make_room([backup("full", age) for age in ages], [], 7)
+    assert [argument for argument in arguments if argument.startswith("--set")] == expired
+
+
 def test_the_reason_is_pgbackrests_last_error() -> None:
     printed = "P00   WARN: slow\nP00  ERROR: [056]: unable to find\n   primary"
     assert reason(printed) == "[056]: unable to find"

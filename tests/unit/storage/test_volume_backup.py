@@ -17,7 +17,7 @@ import pytest
 
 from bulkhead.node.errors import REFUSED
 from bulkhead.node.volume_backup import back_up, drill, history, references, restoring, state
-from bulkhead.node.volume_backup.restic import Restic, ResticError
+from bulkhead.node.volume_backup.restic import Restic, ResticError, Snapshot
 from bulkhead.node.volume_backup.restoring import Order
 from bulkhead.node.volume_backup.settings import Settings, Store, Volume
 
@@ -343,6 +343,58 @@ def test_only_due_volumes_are_backed_up(settings: Settings, monkeypatch: pytest.
     back_up._publish(settings.volumes[0], settings.volumes[0].stores[0], error="no answer")
     assert back_up.due(settings)
     assert sent == ["volume1", "volume1"]
+
+
+@pytest.mark.parametrize(("minutes", "is_due"), [(50, False), (60, True)])
+def test_uploads_are_due_every_hour(
+    settings: Settings, monkeypatch: pytest.MonkeyPatch, minutes: int, is_due: bool
+) -> None:
+    volume = dataclasses.replace(settings.volumes[0], hourly=True)
+    sent: list[Any] = []
+    monkeypatch.setattr(back_up, "back_up", lambda _settings, _volume, stores: sent.extend(stores))
+    back_up._publish(volume, volume.stores[0], last=time.time() - 60 * minutes)
+    back_up.due(dataclasses.replace(settings, volumes=(volume,)))
+    assert bool(sent) == is_due
+
+
+def hourly_snapshots(days: int, lost: range = range(0)) -> list[Snapshot]:
+    """After each, the retention of 35 days applies. In the hours of `lost`, most files are missing."""
+    snapshots: list[Snapshot] = []
+    for hour in range(days * 24):
+        parent, files = history.last_good(snapshots), 10 if hour in lost else 100
+        snapshots.append(Snapshot(str(hour), hour * 3600, (), files, 0, parent.id if parent else "", files))
+        if hour not in lost and hour % 24 == 23:
+            snapshots = sorted({*snapshots} - {*history.expired(snapshots, 35)}, key=lambda one: one.at)
+    return snapshots
+
+
+def test_snapshots_are_hourly_for_a_week_and_daily_for_35_days() -> None:
+    snapshots = hourly_snapshots(45)
+    ages = [(snapshots[-1].at - snapshot.at) / 3600 for snapshot in reversed(snapshots)]
+    assert ages == [*range(7 * 24), *range(7 * 24, 36 * 24 + 1, 24)]
+
+
+def test_thinning_keeps_the_last_good_snapshot_before_a_loss_and_the_verdicts() -> None:
+    lost = range(30, 60)
+    snapshots = hourly_snapshots(20, lost)
+    good = {int(snapshot.id) for snapshot in history.good(snapshots)}
+    assert 29 in good
+    assert {int(snapshot.id) for snapshot in snapshots} - good == {47, 59}
+
+
+@with_restic
+@pytest.mark.real_programs
+def test_store_that_is_short_of_space_gives_up_a_week_each_day(
+    settings: Settings, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    settings = dataclasses.replace(settings, kept_days=35, min_kept_days=7)
+    for days in (24, 18, 12, 3):
+        assert back_up_days_ago(settings, days)
+    assert len(file_counts(settings)) == 4
+    monkeypatch.setattr(back_up, "_disk_space", lambda *_: {"free": 2, "reserve": 1, "is_short": True})
+    for days, left in ((1.5, 4), (1.4, 5), (0, 5)):
+        assert back_up_days_ago(settings, days)
+        assert len(file_counts(settings)) == left
 
 
 def test_in_place_restore_keeps_live_files(tmp_path: Path) -> None:

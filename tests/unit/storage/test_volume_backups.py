@@ -52,6 +52,13 @@ def test_a_filer_backs_up_its_own_disks_and_the_first_client_all_others() -> Non
     assert backed_up_on(VOLUMES, "nfs2", ["worker1"], "key", PLACES) == []
 
 
+def test_only_uploads_are_backed_up_hourly() -> None:
+    volumes = [*VOLUMES, {"id": "mirror", "state": "active", "key": {}}]
+    for uploads, expected in (("", ["mirror"]), ("volume3", ["volume3", "mirror"])):
+        entries = backed_up_on(volumes, "worker1", ["worker1"], "key", PLACES, uploads)
+        assert [entry["id"] for entry in entries if entry.get("hourly")] == expected
+
+
 def test_the_secrets_of_volumes_differ_and_are_not_the_key() -> None:
     secrets = [
         secret

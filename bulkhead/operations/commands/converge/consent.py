@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations.commands.converge import applications, disks, ports, rabbitmq
+from bulkhead.operations.commands.converge import applications, backup_key, disks, ports, rabbitmq
 from bulkhead.operations.commands.converge.question import Question
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.terminal import screen
@@ -32,6 +32,7 @@ def topics(option: str | None) -> set[str]:
 
 def questions(operation: Operation, connections: Connections, playbook: str) -> list[Question]:
     """Those that the hosts' present state raises for this playbook."""
+    backup_key.require_known(operation.inventory, connections)
     sources = (source for name, source in _QUESTIONS.items() if playbook in (name, "site"))
     return [question for source in sources for question in source(operation.inventory, connections)]
 

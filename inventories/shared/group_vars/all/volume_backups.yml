@@ -14,7 +14,8 @@ __volume_backup_sources: >-
 # Without the encryption key for database backups, volumes are not backed up.
 volume_backups_volumes: >-
   {{ volume_backup_sources
-     | volume_backups(inventory_hostname, volume_backup_clients, pgbackrest_key, volume_backup_stores)
+     | volume_backups(inventory_hostname, volume_backup_clients, pgbackrest_key, volume_backup_stores,
+                      application.media.volume | default('', true))
      if pgbackrest_key and volume_backup_stores else [] }}
 # `_disk` reads the backup host's free space.
 volume_backups_logins: "{{ (volume_backup_sources + [{'id': '_disk'}]) | volume_logins(pgbackrest_key) }}"
@@ -24,7 +25,7 @@ volume_backups_user: >-
 # An hour after the databases' backup, and kept for as long. Those settings are in group_vars/databases.
 volume_backup_database: "{{ (groups[databases_group] | default([]) + [inventory_hostname]) | first }}"
 volume_backups_hour: "{{ (hostvars[volume_backup_database].pgbackrest_hour | default(2) | int + 1) % 24 }}"
-volume_backups_kept_days: "{{ hostvars[volume_backup_database].pgbackrest_kept_days | default(7) | int }}"
+volume_backups_kept_days: "{{ hostvars[volume_backup_database].pgbackrest_kept_days | default(0) | int }}"
 volume_backups_packages: "{{ application.packages | default([], true) | select('in', ['git', 'mercurial']) | list }}"
 volume_backups_ca_file: >-
   {{ pgbackrest_s3.ca_file | default('', true) if pgbackrest_s3 else '/etc/bulkhead/pki/ca.crt' }}
