@@ -89,7 +89,7 @@ COMMANDS = {
     "Start": ("new", "environment.add", "app.inspect", "app.check", "check", "lab.up", "lab.down"),
     "Several applications": ("app.add", "app.remove", "app.delete"),
     "Settings": ("settings.unset", "settings.apply", "settings.import"),
-    "Secrets": ("secrets", "secrets.edit", "secrets.rekey", "secrets.replace-ca"),
+    "Secrets": ("secrets", "secrets.edit", "secrets.rekey", "secrets.replace-ca", "secrets.recover"),
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
     "Inspect": ("queues", "volumes", "releases", "ledger", "app.warnings", "lb.invariants"),
     "Alerts": ("alerts.test", "silence"),

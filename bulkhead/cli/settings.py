@@ -155,7 +155,15 @@ def replace_ca(_context: Context, yes: bool = False, dry_run: bool = False) -> N
         replace(started, lambda: converge(None))
 
 
-secrets = Collection("secrets", edit, rekey, replace_ca, set=set_secret)
+@operation()
+def recover(_context: Context, yes: bool = False, dry_run: bool = False) -> None:
+    """Rebuild a lost vault from the secrets that the hosts hold."""
+    from bulkhead.projects.recovery import operate
+
+    operate(yes=yes, dry_run=dry_run)
+
+
+secrets = Collection("secrets", edit, rekey, replace_ca, recover, set=set_secret)
 secrets.add_task(project.secrets, "generate", default=True)  # `bulkhead secrets`
 
 variables = Collection("settings", unset, apply, set=set_values)

@@ -38,11 +38,11 @@ def end_of(prefix: str) -> str:
 class Gateway:
     """One member, by address:port. Calls raise EtcdError if it refuses, and OSError if it is unreachable."""
 
-    def __init__(self, endpoint: str, ca_path: str, seconds: float = SECONDS) -> None:
+    def __init__(self, endpoint: str, ca_path: str, seconds: float = SECONDS, token: str = "") -> None:
         context = ssl.create_default_context(cafile=ca_path)
         self._endpoint = endpoint
         self._connection = http.client.HTTPSConnection(endpoint, timeout=seconds, context=context)
-        self._token = ""
+        self._token = token
 
     def healthy(self) -> bool:
         return bool(self._request("GET", "/health")[1].get("health") == "true")

@@ -38,8 +38,8 @@ READ_BY_FILTERS = {
         "pgbackrest_hosts",
     ),
 }
-# Its value is unknown to hosts, so their digests do not help to guess a password.
-SALT = "pki_ca_key"
+# Their values are unknown to hosts, so their digests do not help to guess a password.
+SALTS = ("pki_ca_key", "pki_second_ca_key")  # after `secrets.recover`, only the second has one
 
 _JINJA = re.compile(r"\{\{.*?\}\}(?!\})|\{%.*?%\}", re.DOTALL)
 _CONDITIONS = {"when", "that", "until", "changed_when", "failed_when"}  # expressions without braces
@@ -92,7 +92,7 @@ def names_of(play: Play) -> set[str]:
             pending += included
     names.update(*(variables for name, variables in READ_BY_FILTERS.items() if name in names))
     # converge_skipped follows from the digests, and converge_accepted only lets a play start.
-    return {SALT, *names} - {"groups", "hostvars", "vars", "converge_skipped", "converge_accepted"}
+    return {*SALTS, *names} - {"groups", "hostvars", "vars", "converge_skipped", "converge_accepted"}
 
 
 @functools.cache

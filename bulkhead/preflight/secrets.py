@@ -49,7 +49,7 @@ def _missing(cluster: Cluster) -> list[Problem]:
         secret.name
         for secret in SECRETS
         if not secret.optional
-        and not (secret.name == "pki_ca_key" and own_pairs)
+        and not (secret.name == "pki_ca_key" and (own_pairs or cluster.variable("pki_second_ca_key")))
         and (not secret.group or cluster.group(secret.group))
     ]
     missing = [name for name in needed if not cluster.variable(name) and not cluster.is_broken(name)]

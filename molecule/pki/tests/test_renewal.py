@@ -240,6 +240,25 @@ def test_new_ca_reissues_certificates_and_the_old_one_can_stay_trusted(
     host.run_expect([0], f"printf '%s' '{old}' | openssl verify -CAfile {room}/ca.crt")
 
 
+def test_ca_without_its_key_is_replaced(host: testinfra.host.Host, tmp_path: Path) -> None:
+    assert not Run(tmp_path).failed
+    before, former = serial(host), host.check_output(f"cat {room}/ca.crt")
+    new = Pair("A recovered authority", days=3650)
+    lost = {"pki_ca_key": "", "pki_second_ca_key": new.private, "pki_second_ca_certificate": new.certificate}
+    # Due for renewal, which has to wait.
+    due = {"pki_validity_days": 900, "pki_renew_before_days": 850}
+    run = Run(tmp_path, **lost, **due)
+    assert not run.failed, run.output
+    assert serial(host) == before
+    assert new.certificate.strip() in host.check_output(f"cat {room}/ca.crt")
+    assert Run(tmp_path, **lost, **due).quiet
+    run = Run(
+        tmp_path, pki_ca_key=new.private, pki_ca_certificate=new.certificate, pki_second_ca_certificate=former
+    )
+    assert not run.failed, run.output
+    assert "A recovered authority" in host.check_output(f"openssl x509 -in {room}/node.crt -noout -issuer")
+
+
 def test_supplied_certificate_and_key_are_installed(host: testinfra.host.Host, tmp_path: Path) -> None:
     authority = Pair("A public authority")
     supplied = Pair("forge.example", authority)

@@ -12,6 +12,7 @@ pki_renew_before_days: "{{ 730 if pki_validity_days | int == 820 else 90 }}"
 pki_trusted_certificates: []
 # Only set while `bulkhead secrets.replace-ca` runs.
 pki_second_ca_certificate: ""
+pki_second_ca_key: ""
 
 # The CA's key is used on the controller only. Hosts with their own certificate do not need it.
 pki_ca_key: ""

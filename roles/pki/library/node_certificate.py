@@ -205,6 +205,9 @@ def requested(openssl: Openssl, node: Node) -> dict[str, object]:
             f"pki_ca_certificate expires in less than {days} days, and all host certificates stop "
             "working with it. Renew it: docs/certificates.md"
         )
+    if parameters["keep_valid"] and openssl.accepted(node.read(CERTIFICATE), parameters["trusted"]):
+        is_current = node.read(AUTHORITIES) == parameters["trusted"] and not node.pending
+        return {"csr": "", "reason": "", "current": is_current}
     key = node.read(KEY)
     reason = renewal_reason(
         openssl, node, parameters["names"], parameters["authority"], parameters["renew_before_days"]
@@ -268,6 +271,7 @@ def main() -> None:
             "names": {"type": "list", "elements": "str"},
             "authority": {"type": "str"},
             "replacing_ca": {"type": "bool", "default": False},
+            "keep_valid": {"type": "bool", "default": False},
             "renew_before_days": {"type": "int"},
             "certificate": {"type": "str"},
             "private_key": {"type": "str", "no_log": True},

@@ -41,6 +41,11 @@ argument_specs:
         elements: str
         default: []
         description: Additional CAs to trust, each in PEM format.
+      pki_second_ca_key:
+        type: str
+        default: ""
+        no_log: true
+        description: Key of the second CA. It signs for new hosts while C(pki_ca_key) is lost.
       pki_second_ca_certificate:
         type: str
         default: ""

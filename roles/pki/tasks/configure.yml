@@ -10,6 +10,7 @@
     authority: "{{ pki_ca_certificate }}"
     trusted: "{{ __pki_trusted }}"
     replacing_ca: "{{ pki_second_ca_certificate | length > 0 }}"
+    keep_valid: "{{ __pki_key_is_lost }}"
     renew_before_days: "{{ pki_renew_before_days }}"
   when: not __pki_given
   register: __pki_request
@@ -51,8 +52,8 @@
   community.crypto.x509_certificate_pipe:
     provider: ownca
     csr_content: "{{ __pki_request.csr }}"
-    ownca_content: "{{ pki_ca_certificate }}"
-    ownca_privatekey_content: "{{ pki_ca_key }}"
+    ownca_content: "{{ pki_second_ca_certificate if __pki_key_is_lost else pki_ca_certificate }}"
+    ownca_privatekey_content: "{{ pki_second_ca_key if __pki_key_is_lost else pki_ca_key }}"
     ownca_not_before: "-1h" # for hosts with a slow clock
     ownca_not_after: "+{{ pki_validity_days }}d"
   when: __pki_request.csr | default('') | length > 0

@@ -4,7 +4,7 @@
     that:
       - pki_certificate | length == 0 or pki_private_key | length > 0
       - pki_private_key | length == 0 or pki_certificate | length > 0
-      - pki_certificate | length > 0 or pki_ca_key | length > 0
+      - pki_certificate | length > 0 or pki_ca_key | length > 0 or __pki_key_is_lost
       - pki_renew_before_days < pki_validity_days
     quiet: true
     fail_msg: >-
@@ -15,6 +15,6 @@
          if pki_private_key | length > 0 and pki_certificate | length == 0
          else 'pki_ca_key is empty, so this host\'s certificate cannot be signed. Set it in the environment\'s vault
          (group_vars/all).'
-         if pki_ca_key | length == 0
+         if pki_ca_key | length == 0 and not __pki_key_is_lost
          else 'pki_renew_before_days (' ~ pki_renew_before_days ~ ') must be less than pki_validity_days ('
          ~ pki_validity_days ~ '). Otherwise every run creates a new certificate.' }}

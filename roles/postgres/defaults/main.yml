@@ -85,5 +85,8 @@ postgres_archive_timeout_seconds: 60
 postgres_pki_directory: /etc/bulkhead/pki
 postgres_pki_group: bulkhead-pki
 
+# The CAs of the clients of Patroni's REST API.
+postgres_api_ca_file: "{{ postgres_pki_directory }}/ca.crt"
+
 # Maximum time for a start, a clone, a switchover or a restart before the run fails. Raise it to clone large databases.
 postgres_wait_seconds: 300

@@ -200,6 +200,10 @@ argument_specs:
         type: int
         default: 60
         description: Maximum time until a change is archived.
+      postgres_api_ca_file:
+        type: str
+        default: "{{ postgres_pki_directory }}/ca.crt"
+        description: The CAs of the clients of Patroni's REST API.
       postgres_pki_directory:
         type: str
         default: /etc/bulkhead/pki

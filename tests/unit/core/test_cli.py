@@ -29,6 +29,7 @@ def test_command_names() -> None:
         "new", "app.inspect", "app.run", "secrets.generate", "check", "converge", "lab.up", "lab.down",
         "app.add", "app.remove", "app.delete", "app.warnings",
         "app.check", "app.restart", "settings.show", "settings.import", "secrets.set", "secrets.edit",
+        "secrets.recover",
         "secrets.rekey", "secrets.replace-ca", "db.load", "maintenance.on", "maintenance.off",
         "environment.add", "ssh", "db.shell", "db.dump",
         "uploads.import", "settings.set", "settings.unset", "settings.apply",

@@ -55,3 +55,8 @@ __postgres_database:
   client_addresses: >-
     {{ (groups | tier_hosts(group='load_balancers') + groups | tier_hosts(runs_application=true))
        | unique | node_servers(hostvars) | map(attribute='address') }}
+
+# Patroni reads the CAs again only with a new certificate or a new path. After `bulkhead secrets.recover`, it must trust
+# the second CA before any host can get a new certificate, so the path is spelled differently meanwhile.
+postgres_api_ca_file: >-
+  {{ pki_directory }}/{{ './' if pki_second_ca_key | default('') and not pki_ca_key | default('') else '' }}ca.crt
