@@ -51,8 +51,14 @@ def _adapt_settings(conf: ModuleType) -> None:
     conf.Settings.__init__ = load_with_defaults
 
 
+def _links() -> ModuleType:
+    return importlib.import_module("bulkhead_links")
+
+
 _AFTER_IMPORT = {
     "django.conf": _adapt_settings,
+    "django.core.files.storage.filesystem": lambda module: _links().sign_urls(module),
+    "django.core.handlers.exception": lambda module: _links().serve_links(module),
     "celery.app.base": lambda _module: importlib.import_module("bulkhead_celery"),
 }
 

@@ -14,7 +14,7 @@ _STORAGE = "bulkhead_storage.py"
 
 def files() -> dict[str, str]:
     """Returns their texts by file name."""
-    names = ("bulkhead_startup.py", "bulkhead_celery.py", _STORAGE)
+    names = ("bulkhead_startup.py", "bulkhead_celery.py", "bulkhead_links.py", _STORAGE)
     texts = {name: (FILES / "templates" / name).read_text() for name in names}
     return {**texts, STARTUP_FILE: "import bulkhead_startup\n"}
 
