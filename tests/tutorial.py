@@ -23,11 +23,12 @@ DOMAIN = "shop.example.org"
 SERVERS = {f"bulkhead-tutorial-server{number}": f"198.18.53.1{number}" for number in (1, 2, 3)}
 
 
-def commands(logins: Sequence[str], name: str = "tutorial.md") -> list[str]:
-    """A page's commands, for these hosts."""
+def commands(logins: Sequence[str], name: str = "tutorial.md", notify: str = "none") -> list[str]:
+    """A page's commands, for these hosts. Options answer the questions of `new`."""
     page = (ROOT / "docs" / name).read_text()
     text = "".join(re.findall(r"^```sh\n(.*?)^```", page, re.MULTILINE | re.DOTALL)).replace("\\\n", "")
-    text = re.sub(r"(?<=--hosts )\S+", ",".join(logins), text)
+    answers = f"--backups none --notify {notify} --dns none"
+    text = re.sub(r"(?<=--hosts )\S+", f"{','.join(logins)} {answers}", text)
     assert "203.0.113." not in text, "a command would contact a host outside the lab"
     return [line.partition(" #")[0].rstrip() for line in text.splitlines()]
 

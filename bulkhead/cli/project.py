@@ -11,10 +11,12 @@ from bulkhead.terminal.tasks import operation
 ENVIRONMENT_HELP: dict[str, Any] = {
     "domain": "The site's DNS names, comma-separated. They get certificates from Let's Encrypt.",
     "network": "Network between the hosts, such as 10.0.0.0/16. Default: their shared private one.",
-    "uploads": "Bucket for the application's uploads, as https://ENDPOINT/BUCKET.",
+    "uploads": "Bucket for the application's uploads, as https://ENDPOINT/BUCKET, or object-store.",
     "yes": "Trust unknown SSH host keys without asking.",
-    "notify": "Who gets alerts: an email address, a webhook's URL, or slack, webhook or pagerduty.",
+    "notify": "Who gets alerts: an email address, a webhook's URL, slack, webhook, pagerduty or none.",
     "smtp": "Mail server for --notify, as [USER@]HOST[:PORT].",
+    "backups": "Bucket for the backups, as https://ENDPOINT/BUCKET, or none.",
+    "dns": "DNS provider that takes a dead host out of --domain: cloudflare, hetzner or none.",
 }
 
 
@@ -37,11 +39,14 @@ def new(
     yes: bool = False,
     notify: str | None = None,
     smtp: str | None = None,
+    backups: str | None = None,
+    dns: str | None = None,
 ) -> None:
     """Create a project: inventory, application description and secrets."""
     from bulkhead.projects.new.run import Request, operate
 
-    operate(Request(directory, hosts, domain, app, app_directory, network, uploads, yes, notify, smtp))
+    offsite = (notify, smtp, backups, dns)
+    operate(Request(directory, hosts, domain, app, app_directory, network, uploads, yes, *offsite))
 
 
 new.short_flags = {}  # its --app is a source, and has -a
@@ -62,12 +67,15 @@ def add_environment(
     yes: bool = False,
     notify: str | None = None,
     smtp: str | None = None,
+    backups: str | None = None,
+    dns: str | None = None,
 ) -> None:
     """Add an environment to the project, with its own hosts and secrets."""
     from bulkhead.config.places import project
     from bulkhead.projects.new import run
 
-    request = run.Request(str(project()), hosts, domain, None, None, network, uploads, yes, notify, smtp)
+    offsite = (notify, smtp, backups, dns)
+    request = run.Request(str(project()), hosts, domain, None, None, network, uploads, yes, *offsite)
     run.add_environment(name, request)
 
 

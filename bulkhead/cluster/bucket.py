@@ -1,34 +1,80 @@
-"""Reads the files of somebody else's S3 bucket."""
+"""The operator's S3 buckets: a source of uploads, and the test of a bucket for backups."""
 
 from __future__ import annotations
 
 import contextlib
 import tarfile
+import uuid
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import Any
 
-from bulkhead.config.backups import UploadsBucket
-from bulkhead.errors import FailedError, SettingsError
+from bulkhead.config.backups import BackupBucket, BackupPaths, UploadsBucket
+from bulkhead.errors import FailedError, RefusedError, SettingsError
 
 _NAME_BYTES = 255
 
 
+def _client(bucket: BackupBucket, keys: Sequence[str]) -> Any:
+    import boto3  # slow
+    from botocore.config import Config
+
+    # With explicit keys, boto3 looks for no others.
+    return boto3.client(
+        "s3",
+        endpoint_url=bucket.endpoint_url,
+        region_name=bucket.region,
+        aws_access_key_id=keys[0],
+        aws_secret_access_key=keys[1],
+        config=Config(
+            s3={"addressing_style": "path"},
+            connect_timeout=10,
+            retries={"max_attempts": 3},
+            request_checksum_calculation="when_required",  # many other services reject AWS's checksums
+        ),
+    )
+
+
+def verify_backup_bucket(
+    bucket: BackupBucket, keys: Sequence[str], environment: str, *, needs_versioning: bool
+) -> bool:
+    """Uses the key as a backup does. Returns whether what it deletes stays as a version."""
+    from botocore.exceptions import BotoCoreError, ClientError
+
+    client, prefix = _client(bucket, keys), BackupPaths(bucket.path).below("backup", environment)
+    probe = {"Bucket": bucket.bucket, "Key": f"{prefix}test-{uuid.uuid4().hex}"}
+    try:
+        rows = client.list_objects_v2(Bucket=bucket.bucket, Prefix=prefix).get("Contents", ())
+        if any(not row["Key"].startswith(f"{prefix}test-") for row in rows):
+            raise RefusedError(
+                f"{bucket.bucket} already has backups in {prefix}. Nothing was created.",
+                hint="Append another directory to the URL. To restore them, see docs/disaster-recovery.md.",
+            )
+        version = client.put_object(**probe, Body=b"test").get("VersionId", "null")
+        client.get_object(**probe)["Body"].read()
+        client.delete_object(**probe)
+    except (BotoCoreError, ClientError) as error:
+        raise FailedError(
+            f"Cannot use the bucket {bucket.bucket}: {error}",
+            hint="Check the URL, its region, and that the key may list, write, read and delete objects.",
+        ) from None
+    if version == "null" and needs_versioning:
+        raise RefusedError(
+            f"{bucket.bucket} has no versioning, so one host could destroy all backups. Nothing was created.",
+            hint="Enable it. If the service has none, add versioning=none to the URL's query.",
+        )
+    try:
+        client.delete_object(**probe, VersionId=version)
+    except (BotoCoreError, ClientError):
+        return version != "null"
+    return False
+
+
 class SourceBucket:
     def __init__(self, url: str, bucket: UploadsBucket, keys: Sequence[str]) -> None:
-        import boto3  # slow
-        from botocore.config import Config
-
         self._url, self._name = url, bucket.bucket
         self._prefix = f"{bucket.path.strip('/')}/".lstrip("/")
-        # With explicit keys, boto3 looks for no others.
-        self._client = boto3.client(
-            "s3",
-            endpoint_url=bucket.storage_options(()).get("endpoint_url"),
-            region_name=bucket.region,
-            aws_access_key_id=keys[0],
-            aws_secret_access_key=keys[1],
-            config=Config(s3={"addressing_style": "path"}, connect_timeout=10, retries={"max_attempts": 3}),
-        )
+        self._client = _client(bucket, keys)
 
     def files(self) -> dict[Path, int]:
         """Every file with its size. Raises SettingsError if one cannot be imported."""

@@ -59,6 +59,11 @@ class BackupBucket(Model):
             raise PydanticCustomError("form", "must have both key and secret, or neither")
         return self
 
+    @property
+    def endpoint_url(self) -> str | None:
+        port = "" if self.port == 443 else f":{self.port}"
+        return f"https://{self.endpoint}{port}" if self.endpoint else None
+
 
 class UploadsBucket(BackupBucket):
     """A bucket for the application's uploads."""
@@ -79,6 +84,5 @@ class UploadsBucket(BackupBucket):
             **dict(zip(("access_key", "secret_key"), map(str, keys), strict=False)),
         }
         if self.endpoint:
-            port = "" if self.port == 443 else f":{self.port}"
-            options |= {"endpoint_url": f"https://{self.endpoint}{port}", "addressing_style": "path"}
+            options |= {"endpoint_url": self.endpoint_url, "addressing_style": "path"}
         return options | ({"verify": self.ca_file} if self.ca_file else {})

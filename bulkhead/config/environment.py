@@ -178,6 +178,11 @@ class Environment(Lenient):
     backup_s3: BackupBucket | None = Field(
         None, description="Bucket for the databases' backups. Without it, the group `backups` or a builder."
     )
+    opt_out: tuple[Literal["backup_bucket", "notifications"], ...] = Field(
+        (),
+        description="Safeguards that this environment does without, so that `status` is healthy.",
+        examples=["[backup_bucket, notifications]"],
+    )
     uploads_s3: UploadsBucket | None = Field(
         None, description="Bucket for the application's uploads, instead of the volume of `media`."
     )

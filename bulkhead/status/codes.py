@@ -148,7 +148,7 @@ class Code(Enum):
 
     backup_key_missing = WARNING, BACKUP, "There are no backups, because their key is missing"
     backup_repository_missing = WARNING, BACKUP, "There are no backups, because nothing can store them"
-    backup_on_database_hosts = NOTICE, BACKUP, "All backup repositories are on database hosts"
+    backup_bucket_missing = WARNING, BACKUP, "The backups do not leave the cluster"
     backup_repository_foreign = WARNING, BACKUP, "A repository has the backups of an earlier database"
     backup_repository_full = WARNING, BACKUP, "A repository has no room for the next full backup"
     backup_history_lost = WARNING, BACKUP, "A repository has lost its earlier backups"
@@ -223,8 +223,7 @@ class Code(Enum):
     volume_full = WARNING, FILER, "A volume has reached its quota"
     volume_inodes_low = WARNING, FILER, "A volume has used more than 90 % of its inodes"
 
-    nobody_notified = NOTICE, MONITOR, "There are no monitors, or `monitor_receivers` is still empty"
-    monitor_no_receiver = WARNING, MONITOR, "No receiver is configured, so alerts reach no one"
+    monitor_no_receiver = WARNING, MONITOR, "There is no monitor or no receiver, so alerts reach no one"
     monitor_no_heartbeat = NOTICE, MONITOR, "No heartbeat is configured, so failed monitors go unnoticed"
     monitor_notifications_failing = WARNING, MONITOR, "The last notification to a receiver failed"
     monitor_notification_missed = NOTICE, MONITOR, "A monitor's last notification failed, but not another's"

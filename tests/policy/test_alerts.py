@@ -25,6 +25,7 @@ NO_ALERT = {
         Code.member_not_in_inventory,
         Code.fence_list_outdated,
         Code.monitor_outdated,
+        Code.backup_bucket_missing,
     ),
     "An operator's next step, which the command that caused it has printed.": (
         Code.maintenance_mode,

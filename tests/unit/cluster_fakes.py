@@ -52,6 +52,7 @@ def listing(
         "ansible_user": "bulkhead",
         "node_address": "{{ ansible_host }}",
         "postgres_backup_key": "a-key",
+        "opt_out": ["backup_bucket", "notifications"],
         **variables,
     }
     names = [name for members in hosts.values() for name in members]

@@ -16,8 +16,3 @@ def finding(report: Any, code: str, subject: str, *values: str) -> Finding:
     match: Finding = report.findings[codes(report).index((code, subject))]
     assert all(value in match.what for value in values), match.what
     return match
-
-
-def notices(report: Any) -> list[Finding]:
-    """Without the one that every cluster without monitors has."""
-    return [notice for notice in report.notices if notice.code != "nobody_notified"]

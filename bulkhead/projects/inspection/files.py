@@ -10,6 +10,7 @@ from pathlib import PurePosixPath
 
 from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.config.filers import path_of
+from bulkhead.config.uploads import needs_directory
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.layout import Layout
 from bulkhead.projects.inspection.paths import directories_of, directory
@@ -21,6 +22,7 @@ _PLAIN = re.compile(r"[\w.~/-]+", re.ASCII)
 _FILE_FIELD = re.compile(r"\b(\w+) = [\w.]*(?:File|Image)Field\(")
 _NOT_SERVING = re.compile(r"(^|/)(tests?|testing|conftest|migrations|docs|settings)[/_.]|_tests?\.py")
 MAX_USES = 5
+_NEEDS_VOLUME = "Uploads need a volume, because this code uses their directory: "
 UPLOADS = "uploads"
 VOLUMES = "inventories/shared/group_vars/all/volumes.yml"
 VOLUMES_TEXT = f"""\
@@ -36,6 +38,7 @@ _OWN_REMOTE = """\
 KEEP_REMOTE_STORAGE = True
 UPLOADS_REPLACE_STORAGE = not (KEEP_REMOTE_STORAGE and "UPLOADS_URL" in os.environ)
 """
+_SIGNED_LINKS = "UPLOADS_SIGNED_LINKS = True  # on a volume, `file.url` is a signed link (docs/files.md)\n"
 _LOCAL_STATIC = """\
 if globals().get("STORAGES", {}).get("staticfiles", {}).get("BACKEND", "").startswith(REMOTE):
     STORAGES["staticfiles"] = {"BACKEND": "django.contrib.staticfiles.storage.StaticFilesStorage"}
@@ -101,8 +104,7 @@ def uploads(settings: Settings, description: Description) -> None:
         media["needs_directory"] = True
         more = f", and {len(uses) - MAX_USES} more" if len(uses) > MAX_USES else ""
         description.remark(
-            "Uploads need a volume, because this code uses their directory: "
-            f"{', '.join(uses[:MAX_USES])}{more}. "
+            f"{_NEEDS_VOLUME}{', '.join(uses[:MAX_USES])}{more}. "
             "If it does not run in production, remove `needs_directory` to allow the object store."
         )
     description.application["media"] = Line(media, "unless the environment has an object store or a bucket")
@@ -118,13 +120,27 @@ def uploads(settings: Settings, description: Description) -> None:
         )
         description.state(_OWN_REMOTE)
     description.files[VOLUMES] = VOLUMES_TEXT
+    # Code that uses the directory may also derive paths from `file.url`.
+    is_signed = not needs_directory(media) and description.state(_SIGNED_LINKS)
     urls = (settings.value("MEDIA_URL"), *sorted(settings.texts("MEDIA_URL")))
     if url := next(filter(None, (_url(text, "") for text in urls)), ""):
+        link = "is a signed link" if is_signed else "on a volume is NOT FOUND unless a view serves it"
         description.remark(
-            "Uploads are private. With an object store or a bucket, `file.url` is a signed link. On a "
-            "volume, as with one host, it is NOT FOUND unless a view of the project serves it. "
+            f"Uploads are private: `file.url` {link}. "
             f"To let ANYBODY read all of them, add `url: {url}` to `media`."
         )
+
+
+def directory_uses(text: str) -> str:
+    """The code that needs a directory for uploads, according to the comments of a new description."""
+    match = re.search(rf"{_NEEDS_VOLUME}(.+?)\. If it", text.replace("\n# ", " "))
+    return match[1] if match else ""
+
+
+def allow_object_store(description: Description) -> None:
+    if "media" in description.application:
+        description.application["media"].value.pop("needs_directory", None)
+    description.remarks = [text for text in description.remarks if not text.startswith(_NEEDS_VOLUME)]
 
 
 def _remote_storages(settings: Settings, *names: str) -> list[str]:

@@ -15,6 +15,7 @@ from bulkhead.node.credentials import without_credentials
 from bulkhead.operations.releases.build import git, uv
 from bulkhead.projects.inspection.describe import describe
 from bulkhead.projects.inspection.description import Description
+from bulkhead.projects.inspection.files import allow_object_store
 from bulkhead.projects.inspection.text import text_of
 
 SHARED = "inventories/shared"
@@ -35,13 +36,19 @@ def operate(where: str, *, ref: str | None = None, directory: str | None = None)
 
 
 def files_for(
-    project: Path, where: str, *, ref: str | None = None, directory: str | None = None
+    project: Path,
+    where: str,
+    *,
+    ref: str | None = None,
+    directory: str | None = None,
+    allows_object_store: bool = False,
 ) -> dict[str, str]:
     """The description and the files that it needs, by their paths in the operator's project."""
     if git.is_url(where):
         url = without_credentials(where)
         with git.checkout(where, ref) as (root, _commit):
-            description = _described(root, directory, url.rstrip("/").rpartition("/")[2].removesuffix(".git"))
+            name = url.rstrip("/").rpartition("/")[2].removesuffix(".git")
+            description = _described(root, directory, name, allows_object_store)
         if url != where:
             description.remark("Give Git your credentials for the source: git config credential.helper store")
         return {**description.files, FILE: text_of(description, url, ref)}
@@ -58,18 +65,21 @@ def files_for(
         (parent for parent in root.parents if uv.has_member(parent / "uv.lock", root)), None
     ):
         root, directory = workspace, str((root / (directory or "")).relative_to(workspace))
-    description = _described(root, directory, root.name)
+    description = _described(root, directory, root.name, allows_object_store)
     return {**description.files, FILE: text_of(description, _relative(root, project))}
 
 
-def _described(root: Path, directory: str | None, name: str) -> Description:
+def _described(root: Path, directory: str | None, name: str, allows_object_store: bool) -> Description:
     try:
-        return describe(root, directory, name)
+        description = describe(root, directory, name)
     except RecursionError:
         raise SettingsError(
             f"The settings of {name} are nested too deeply to read.",
             hint="Write the description by hand (docs/application.md).",
         ) from None
+    if allows_object_store:
+        allow_object_store(description)
+    return description
 
 
 def _relative(root: Path, project: Path) -> str:

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 from typing import Any
 
-from bulkhead.config.filers import path_of
+from bulkhead.config import opt_out
 from bulkhead.config.problem import listed
 from bulkhead.projects import layout
 from bulkhead.projects.inspection.files import UPLOADS
+from bulkhead.projects.new.offsite import RECEIVER, Offsite
 
 NAME = "production"
-RECEIVER = "team"
 DIRECTORY = f"inventories/{NAME}"
 
 
@@ -46,7 +46,7 @@ class Environment:
     application: Mapping[str, Any]
     domains: Sequence[str]
     bucket: Mapping[str, Any] | None
-    receiver: Mapping[str, Any] | None = None
+    offsite: Offsite = field(default_factory=Offsite)
     more_groups: Sequence[str] = ()  # the object store, if the uploads go there
     name: str = NAME
 
@@ -63,7 +63,7 @@ class Environment:
         """A single host cannot report its own failure, so it has one only on request."""
         hosts = {name: member.variables() for name, member in self.hosts.items()}
         candidates = layout.monitors_for(hosts, self.application, *self.more_groups)
-        return candidates if len(hosts) > 1 or self.receiver else []
+        return candidates if len(hosts) > 1 or self.offsite.receiver else []
 
     @property
     def monitor_requirement(self) -> str:
@@ -108,9 +108,8 @@ class Environment:
         if self.name != NAME:
             yield layout.SITE_LOGIN
             yield f"# database_copy_from: [{NAME}]  # lets `db.copy` replace this environment's data"
+        yield from self._offsite_settings()
         if self.monitors:
-            receivers = {RECEIVER: dict(self.receiver)} if self.receiver else {}
-            yield f"monitor_receivers: {layout.inline(receivers)}  # who gets the alerts (docs/monitoring.md)"
             yield "monitor_retention_megabytes: 2048  # the disk is shared with the database"
         if self.bucket:
             yield from (f"uploads_s3: {layout.inline(dict(self.bucket))}", "volumes: []")
@@ -118,6 +117,20 @@ class Environment:
             yield "volumes: []  # uploads are in the object store (docs/uploads.md)"
         elif self.lacks_uploads_mount and len(self.members) == 1:
             yield f"volumes: [{{id: {UPLOADS}, quota_gigabytes: 1000, state: active, local: true}}]"
+
+    def _offsite_settings(self) -> Iterator[str]:
+        bucket, receiver, provider = self.offsite.bucket, self.offsite.receiver, self.offsite.dns_provider
+        if bucket:
+            yield f"backup_s3: {layout.inline(dict(bucket))}"
+        if receiver:
+            yield f"monitor_receivers: {layout.inline({RECEIVER: dict(receiver)})}  # who gets the alerts"
+        answers = {opt_out.BACKUP_BUCKET: bucket, opt_out.NOTIFICATIONS: receiver}
+        if declined := [name for name, answer in answers.items() if not answer]:
+            yield f"{opt_out.VARIABLE}: {layout.inline(declined)}  # `status` does not ask for these"
+        if provider:
+            yield f"dns_failover_provider: {provider}"
+        elif self.domains and len(self.members) > 1:
+            yield 'dns_failover_provider: ""  # none: a dead host stays in DNS (docs/dns.md)'
 
     def summary(self) -> Iterator[str]:
         for name, member in self.hosts.items():
@@ -132,24 +145,8 @@ class Environment:
             yield "One host has no redundancy: if it fails, the site is down. `host.add` grows it to three."
         elif not self.network:
             yield "The hosts share no private network. They use their main addresses, with TLS."
-        if (
-            len(self.members) > 1
-            and self.lacks_uploads_mount
-            and not self.application["media"].get("optional")
-        ):
-            yield (
-                f"Uploads FAIL until the hosts share storage for them. Mount it at {path_of(UPLOADS)} on "
-                "each host, or set `uploads_s3` to a bucket (docs/files.md). The object store needs x86-64 "
-                "hosts with enough memory, and code that uses no directory (docs/uploads.md)."
-            )
         if len(self.members) > 1 and len(self.monitors) < 2:
             yield f"Without two monitors, a dead host may go unnoticed. {self.monitor_requirement}"
-        if self.receiver:
-            yield f"After the converge, test the notifications: bulkhead --env {self.name} alerts.test"
-        else:
-            yield "Nobody is notified of failures until you set up a receiver (docs/monitoring.md)."
-        if self.domains and len(self.members) > 1:
-            yield "A dead host stays in DNS until you set up DNS failover (docs/dns.md)."
         if self.domains:
             addresses = listed(member.public_address for member in self.members)
             yield f"Before you converge, point DNS for {listed(self.domains)} at {addresses}."

@@ -7,6 +7,7 @@ import getpass
 import os
 import re
 import sys
+from collections.abc import Mapping
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
@@ -25,8 +26,10 @@ _DESTINATION = re.compile(
     r"((?P<user>\w[\w.-]*)@)?(\[(?P<ipv6>[^\]]+)\]|(?P<name>[^:@]+))(:(?P<port>\d{1,5}))?", re.ASCII
 )
 _DOMAIN = re.compile(r"([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)+[a-z]([a-z0-9-]*[a-z0-9])?")
-# Secrets of the uploads bucket, and the environment variables that can provide them.
+# Secrets of a bucket, and the environment variables that can provide them.
 BUCKET_KEYS = {"uploads_s3_key": "UPLOADS_ACCESS_KEY_ID", "uploads_s3_secret": "UPLOADS_SECRET_ACCESS_KEY"}
+BACKUP_KEYS = {"backup_s3_key": "BACKUP_ACCESS_KEY_ID", "backup_s3_secret": "BACKUP_SECRET_ACCESS_KEY"}
+KEY = r"[!-z~]+"  # without braces, which would make it a template
 NOTIFY_SECRET = "NOTIFY_SECRET"  # noqa: S105 - an environment variable
 
 
@@ -81,8 +84,8 @@ def _domain(domain: str) -> str:
     )
 
 
-def bucket(option: str, label: str = "--uploads") -> dict[str, Any]:
-    """The value of `uploads_s3`, from the URL of --uploads."""
+def bucket(option: str, label: str = "--uploads", keys: Mapping[str, str] = BUCKET_KEYS) -> dict[str, Any]:
+    """The value of `uploads_s3` or `backup_s3`, from a URL."""
     hint = "Write https://ENDPOINT/BUCKET, or https://ENDPOINT/BUCKET?region=REGION."
     try:
         url = urlsplit(option)
@@ -98,22 +101,22 @@ def bucket(option: str, label: str = "--uploads") -> dict[str, Any]:
     value: dict[str, Any] = {"bucket": name, "region": region, "endpoint": endpoint}
     value |= {"port": port} if port else {}
     value |= {"path": f"/{path}"} if path else {}
-    value |= dict(zip(("key", "secret"), BUCKET_KEYS, strict=True))
+    value |= dict(zip(("key", "secret"), keys, strict=True))
     if problems := problems_with(UploadsBucket, value, ""):
         raise SettingsError(f"The {problems[0].where} in {label.lower()} {problems[0].what}.", hint=hint)
     return value
 
 
-def bucket_keys(label: str = "--uploads") -> dict[str, str]:
+def bucket_keys(label: str = "--uploads", variables: Mapping[str, str] = BUCKET_KEYS) -> dict[str, str]:
     """The bucket's credentials, from the environment or a prompt. Never from AWS's usual variables, which
     would put the operator's own keys on the hosts."""
     keys = {}
-    for secret, variable in BUCKET_KEYS.items():
-        keys[secret] = _secret(variable, variable)
-        if not re.fullmatch(r"[!-z~]+", keys[secret]):
+    for secret, variable in variables.items():
+        keys[secret] = read_secret(variable, variable)
+        if not re.fullmatch(KEY, keys[secret]):
             raise SettingsError(
                 f"{label} needs a valid key in {variable}.",
-                hint=f"Set {' and '.join(BUCKET_KEYS.values())} to a key for this bucket only.",
+                hint=f"Set {' and '.join(variables.values())} to a key for this bucket only.",
             )
     return keys
 
@@ -134,10 +137,10 @@ def receiver(notify: str, smtp: str | None) -> tuple[dict[str, Any], str]:
     else:
         raise SettingsError(
             "--notify is not an email address, a URL or a kind of receiver.",
-            hint="Write ops@example.org, https://..., slack, webhook or pagerduty.",
+            hint="Write ops@example.org, https://..., slack, webhook, pagerduty or none.",
         )
     kind = SECRET_KINDS.get(entry["kind"], "URL")
-    secret = secret or _secret(NOTIFY_SECRET, f"{kind} for --notify")
+    secret = secret or read_secret(NOTIFY_SECRET, f"{kind} for --notify")
     if not secret or not secret.isprintable() or (kind == "URL" and not is_url(secret)):
         raise SettingsError(
             f"--notify needs a valid {kind}.", hint=f"Enter it at the prompt, or set {NOTIFY_SECRET}."
@@ -145,7 +148,7 @@ def receiver(notify: str, smtp: str | None) -> tuple[dict[str, Any], str]:
     if re.search(r"\{[{%#]", secret):
         raise SettingsError(
             f"Ansible would read this {kind} as a template.",
-            hint="Omit --notify, and add it to the vault as `!unsafe 'text'` (docs/monitoring.md).",
+            hint="Choose --notify none, and add it to the vault as `!unsafe 'text'` (docs/monitoring.md).",
         )
     return entry, secret
 
@@ -169,7 +172,7 @@ def _email(notify: str, smtp: str | None) -> dict[str, Any]:
     return entry
 
 
-def _secret(variable: str, prompt: str) -> str:
+def read_secret(variable: str, prompt: str) -> str:
     value = os.environ.get(variable, "")
     if not value and sys.stdin.isatty():
         with contextlib.suppress(EOFError):

@@ -23,12 +23,13 @@ from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.skeleton import playbooks
 from bulkhead.projects import files as project
 from bulkhead.projects.inspection import run as inspection
-from bulkhead.projects.inspection.files import UPLOADS
+from bulkhead.projects.inspection.files import UPLOADS, directory_uses
 from bulkhead.projects.layout import can_use_object_store, monitors_for, needed_memory
-from bulkhead.projects.new import host_keys, network, options, survey
-from bulkhead.projects.new.environment import NAME, RECEIVER, Environment, NewHost
+from bulkhead.projects.new import host_keys, network, offsite, options, survey
+from bulkhead.projects.new.environment import NAME, Environment, NewHost
 
 KNOWN_HOSTS, WORKFLOW = "known_hosts", "ci/deploy.yml"  # for other operators, and for CI
+OBJECT_STORE = "object-store"  # as --uploads: the code that uses a directory does not run in production
 
 
 @dataclass(frozen=True)
@@ -43,6 +44,8 @@ class Request:
     yes: bool = False
     notify: str | None = None
     smtp: str | None = None
+    backups: str | None = None
+    dns: str | None = None
 
 
 def operate(request: Request) -> None:
@@ -53,7 +56,8 @@ def operate(request: Request) -> None:
         return
     design = _Design(request)
     files = _application_files(request, root)
-    environment = design.environment(NAME, yaml.safe_load(files[inspection.FILE])["application"])
+    application = yaml.safe_load(files[inspection.FILE])["application"]
+    environment = design.environment(NAME, application, directory_uses(files[inspection.FILE]))
     files[project_file.NAME] = f'{project.PROJECT_FILE}environment = "{NAME}"\n'
     files[WORKFLOW] = (places.FILES / "templates/project/deploy.yml").read_text()
     files["ci/patch.yml"] = (places.FILES / "templates/project/patch.yml").read_text()
@@ -109,25 +113,28 @@ class _Design:
         self._hosts = options.hosts(request.hosts or "")
         self._domains = options.domains(request.domain) if request.domain is not None else []
         self._network = network.parse(request.network) if request.network is not None else None
-        self._bucket = options.bucket(request.uploads) if request.uploads is not None else None
-        self._receiver: Mapping[str, Any] | None
-        self._receiver, secret = (
-            options.receiver(request.notify, request.smtp) if request.notify else (None, "")
-        )
-        self._secrets: dict[str, Any] = {"monitor_secrets": {RECEIVER: secret}} if secret else {}
+        is_url = request.uploads not in (None, OBJECT_STORE)
+        self._bucket = options.bucket(str(request.uploads)) if is_url else None
+        self._smtp = request.smtp
+        self._secrets: dict[str, Any] = {}
+        self._answers = {"backups": request.backups, "notify": request.notify}
+        if self._domains and len(self._hosts) > 1:
+            self._answers["dns"] = request.dns
+        elif request.dns not in (None, offsite.NONE):
+            raise SettingsError("DNS failover needs --domain and three hosts.", hint="Omit --dns.")
 
-    def environment(self, name: str, application: Mapping[str, Any]) -> Environment:
-        """Inspects the hosts."""
+    def environment(self, name: str, application: Mapping[str, Any], uses: str = "") -> Environment:
+        """Asks for what is missing, tests it, and inspects the hosts."""
         self._secrets |= _bucket_keys(application) if self._bucket else {}
-        empty = Environment(
-            (), self._network, application, self._domains, self._bucket, self._receiver, name=name
-        )
+        answers = offsite.ask(self._answers, self._smtp)
+        self._secrets |= answers.secrets
+        offsite.verify_bucket(answers, name)
+        offsite.verify_dns(answers, self._domains)
+        empty = Environment((), self._network, application, self._domains, self._bucket, answers, name=name)
         environment = _with_hosts(empty, self._hosts, yes=self._yes)
-        if self._receiver and not environment.monitors:
-            raise RefusedError(
-                f"--notify needs a monitor. {environment.monitor_requirement} Nothing was created.",
-                hint="Use larger hosts, or omit --notify.",
-            )
+        _require_place_for_uploads(environment, uses)
+        if answers.receiver:
+            _verify_receiver(environment, self._hosts)
         return environment
 
     def write(self, root: Path, environment: Environment) -> None:
@@ -147,7 +154,7 @@ class _Design:
 
 def _require_companions(request: Request) -> None:
     companions = {"domain": "hosts", "network": "hosts", "uploads": "hosts", "app_directory": "app"}
-    companions |= {"notify": "hosts", "smtp": "notify"}
+    companions |= {"notify": "hosts", "smtp": "notify", "backups": "hosts", "dns": "hosts"}
     for option, companion in companions.items():
         if getattr(request, option) is not None and getattr(request, companion) is None:
             raise SettingsError(
@@ -165,7 +172,12 @@ def _application_files(request: Request, root: Path) -> dict[str, str]:
             hint="Create it somewhere else.",
         )
     try:
-        return inspection.files_for(root.resolve(), request.app, directory=request.app_directory)
+        return inspection.files_for(
+            root.resolve(),
+            request.app,
+            directory=request.app_directory,
+            allows_object_store=request.uploads == OBJECT_STORE,
+        )
     except SettingsError as error:
         hint = error.hint.replace("--directory", "--app-directory")
         raise SettingsError(error.message, hint=hint) from None
@@ -197,6 +209,34 @@ def _with_hosts(environment: Environment, hosts: Sequence[Host], *, yes: bool) -
         addresses = network.first_connected(choices, hosts, connections, ports)
     members = [_member(host, facts[host.name], addresses.by_host[host.name]) for host in hosts]
     return replace(environment, members=members, network=addresses.network, more_groups=groups)
+
+
+def _require_place_for_uploads(environment: Environment, uses: str) -> None:
+    media = environment.application.get("media") or {}
+    needs_volume = "volume" in media and not media.get("optional")
+    if len(environment.members) == 1 or not needs_volume or not environment.lacks_uploads_mount:
+        return
+    mount = f"mount a shared file system at {path_of(UPLOADS)} on each host"
+    if not uploads.needs_directory(media):
+        megabytes = needed_memory(environment.application, uploads.GROUP)
+        reason = f"the object store needs x86-64 hosts with {megabytes} MB of memory"
+        hint = f"Use such hosts, name a bucket with --uploads, or {mount}."
+    else:
+        reason = f"the application needs a directory for them{f' ({uses})' if uses else ''}"
+        hint = f"Use one host, or {mount}."
+        hint += f" If that code does not run in production, add --uploads {OBJECT_STORE}." if uses else ""
+    raise RefusedError(f"Uploads would fail: {reason}. Nothing was created.", hint=hint)
+
+
+def _verify_receiver(environment: Environment, hosts: Sequence[Host]) -> None:
+    if not environment.monitors:
+        raise RefusedError(
+            f"--notify needs a monitor. {environment.monitor_requirement} Nothing was created.",
+            hint="Use larger hosts, or --notify none.",
+        )
+    monitor = hosts[list(environment.hosts).index(environment.monitors[-1])]
+    with Connections(connect_timeout_seconds=host_keys.CONNECT_SECONDS) as connections:
+        offsite.verify_receiver(environment.offsite, monitor, connections, environment.name)
 
 
 def _gets_object_store(environment: Environment, hosts: Sequence[survey.Facts]) -> bool:

@@ -9,6 +9,7 @@ from bulkhead.cluster.monitor_state import (
     parse_alertmanager,
     parse_prometheus,
 )
+from bulkhead.config import opt_out
 from bulkhead.config.monitoring import HEARTBEAT, RECEIVERS, targets_of
 from bulkhead.config.problem import listed
 from bulkhead.node.monitors import probe
@@ -26,9 +27,8 @@ def monitors(judge: Judge) -> None:
     """Call it last: a target that is down is not reported if its host already has a finding."""
     nodes = judge.nodes("monitors")
     if not nodes:
-        message = "Nobody would be notified of a failure: the cluster has no monitors"
-        hint = f"{judge.converge('site')}   # after you have added some (docs/monitoring.md)"
-        judge.report(Code.nobody_notified, judge.environment, message, hint)
+        if opt_out.is_required(opt_out.NOTIFICATIONS, judge.inventory.variables):
+            _report_no_receiver(judge, "the cluster has no monitors")
         return
     explained = {name for finding in judge.findings for name in finding.subject.split(",")}
     receivers = _receivers(judge, nodes[0])
@@ -50,23 +50,26 @@ def monitors(judge: Judge) -> None:
 
 def _receivers(judge: Judge, node: HostFacts) -> set[str] | None:
     """The names in the inventory, or None if operations cannot read them. Reports missing kinds."""
-    configured = judge.inventory.host(node.host).variables.get(RECEIVERS)
-    receivers = configured or {}
+    receivers = judge.inventory.host(node.host).variables.get(RECEIVERS) or {}
     if not isinstance(receivers, dict) or not all(isinstance(entry, dict) for entry in receivers.values()):
         return None  # a template, or a mistake that preflight reports
     kinds = {str(receiver.get("kind")) for receiver in receivers.values()}
-    hint = f"{judge.converge('monitors')}   # after you have added one to {RECEIVERS} (docs/monitoring.md)"
-    if configured == {}:  # as `bulkhead new` writes it
-        message = "Nobody would be notified of a failure: the monitors have no receiver"
-        judge.report(Code.nobody_notified, judge.environment, message, hint)
-        return set()
     if not kinds - {HEARTBEAT}:
-        message = "the monitors have no receiver, so alerts reach no one"
-        judge.report(Code.monitor_no_receiver, judge.environment, message, hint)
+        if not opt_out.is_required(opt_out.NOTIFICATIONS, judge.inventory.variables):
+            return set(receivers)
+        _report_no_receiver(judge, "the monitors have no receiver")
     if HEARTBEAT not in kinds:
         message = "the monitors send no heartbeat, so no one is notified if they fail"
+        hint = (
+            f"{judge.converge('monitors')}   # after you have added one to {RECEIVERS} (docs/monitoring.md)"
+        )
         judge.report(Code.monitor_no_heartbeat, judge.environment, message, hint)
     return set(receivers)
+
+
+def _report_no_receiver(judge: Judge, reason: str) -> None:
+    hint = f"set up a receiver (docs/monitoring.md), or add {opt_out.NOTIFICATIONS} to {opt_out.VARIABLE}"
+    judge.report(Code.monitor_no_receiver, judge.environment, f"{reason}, so alerts reach no one", hint)
 
 
 def _check_responses(judge: Judge, node: HostFacts) -> None:

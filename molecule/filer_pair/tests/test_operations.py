@@ -44,7 +44,7 @@ def test_converge_after_a_failover_changes_nothing(pair: Pair) -> None:
     if pair.primary.name == "nfs1":
         pair.fail_over()
     assert " 0 changed" in bulkhead("converge", "filers")
-    roles = {row["name"]: row["role"] for row in healthy_status("monitor_no_receiver")["filers"]}
+    roles = {row["name"]: row["role"] for row in healthy_status()["filers"]}
     assert roles == {"nfs1": "standby", "nfs2": "primary"}
 
 
@@ -96,7 +96,7 @@ def test_backups_follow_the_primary_and_recover_restores_both_filers(pair: Pair)
         "first",
         "second",
     ]
-    healthy_status("monitor_no_receiver")
+    healthy_status()
 
 
 def test_stale_copy_serves_if_the_operator_accepts_the_loss(pair: Pair) -> None:

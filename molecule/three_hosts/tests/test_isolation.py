@@ -12,7 +12,7 @@ from bulkhead.config import inventory
 from bulkhead.config.inventory import Host
 from bulkhead.config.tiers import TIERS
 from bulkhead.operations.releases.build import unit as build_unit
-from tests.lab_operator import STATE, bulkhead, healthy_status, on, run, status, take_backup
+from tests.lab_operator import STATE, bulkhead, on, run, status, take_backup
 from tests.load import Load
 from tests.scenario import only_long, wait_until
 
@@ -205,12 +205,6 @@ def test_commands_from_etcd_do_not_reach_postgres(ssh: Connections) -> None:
             assert ssh.run(host, f'{psql} "{query}"').stdout.split() == ["bulkhead.control"]
     finally:
         edit("null")
-
-
-def test_backups_on_two_hosts_are_a_notice() -> None:
-    report = healthy_status()
-    notices = {(notice["code"], notice["subject"]) for notice in report["notices"]}
-    assert ("backup_on_database_hosts", "host1,host2") in notices
 
 
 @only_long

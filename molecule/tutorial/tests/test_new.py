@@ -33,7 +33,7 @@ def refusal(ssh: Path) -> str:
         subprocess.run(["podman", "update", "--memory=4g", server], check=True, capture_output=True)
     hosts = ",".join(f"bulkhead@{address}" for address in SERVERS.values())
     process = subprocess.run(
-        ["bulkhead", "new", "shop", "--hosts", hosts, "--yes"],
+        ["bulkhead", "new", "shop", "--hosts", hosts, "--backups", "none", "--notify", "none", "--yes"],
         cwd=ssh.parent,
         env={"HOME": str(ssh.parent), "PATH": f"{ssh.parent}:{os.environ['PATH']}"},
         capture_output=True,

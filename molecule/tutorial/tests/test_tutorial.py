@@ -7,13 +7,15 @@ import json
 import subprocess
 
 from bulkhead.cluster.waiting import poll_until
+from bulkhead.errors import FailedError
 from tests.pebble import shell
 from tests.tutorial import DOMAIN, ROOT, SERVERS, Reader, commands
 
-ONLY_THE_USER_HAS = {"backup_on_database_hosts", "monitor_no_heartbeat"}  # a bucket, and a heartbeat URL
+ONLY_THE_USER_HAS = {"monitor_no_heartbeat"}  # a heartbeat URL
 WEBHOOK = """
     printf '[Service]\\nExecStart=python3 -u /usr/local/sbin/webhook\\n' >/etc/systemd/system/webhook.service
-    systemctl add-wants multi-user.target webhook && systemctl start webhook"""
+    systemctl add-wants multi-user.target webhook && systemctl start webhook
+    for _ in $(seq 100); do ss -Hltn 'sport = 9099' | grep -q . && break; sleep 0.1; done"""
 # Proportional set sizes count shared pages once, and leave out the page cache.
 MEMORY = (
     "cat /proc/[0-9]*/smaps_rollup 2>/dev/null | awk '/^Pss:/ { sum += $2 } END { print int(sum / 1024) }'"
@@ -24,8 +26,11 @@ def test_tutorial_ends_with_a_trusted_site(reader: Reader) -> None:
     for server in SERVERS:
         subprocess.run(["podman", "cp", ROOT / "lab/webhook", f"{server}:/usr/local/sbin"], check=True)
         shell(server, WEBHOOK)
-    new, *others = commands([f"bulkhead@{address}" for address in SERVERS.values()])
-    reader.follow([f"{new} --notify http://127.0.0.1:9099/alerts", *others])
+    logins = [f"bulkhead@{address}" for address in SERVERS.values()]
+    new, *others = commands(logins, notify="http://127.0.0.1:9099/alerts")
+    refusal = reader.run(new.replace("/alerts", "/refuse"), capture=True)
+    assert (refusal.returncode, "403" in refusal.stderr) == (FailedError.exit_code, True)
+    reader.follow([new, *others])
 
     for server, address in SERVERS.items():
         request = f"curl -q --fail --cacert {reader.home}/root.crt --resolve {DOMAIN}:443:{address}"

@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from bulkhead.cluster.waiting import poll_until
-from bulkhead.errors import FailedError, PartialError, SettingsError
+from bulkhead.errors import FailedError, PartialError, RefusedError, SettingsError
 from bulkhead.status.outside import Connection
 from tests.pebble import shell
 from tests.tutorial import DOMAIN, SERVERS, commands
@@ -316,10 +316,33 @@ def test_operator_is_removed(operator):
     assert not poll_until(operator.findings, lambda codes: not codes, seconds=400, poll_seconds=10)
 
 
+def test_lost_vault_is_recovered(operator):
+    def on_hosts():
+        backup_key = "grep -h cipher-pass /etc/pgbackrest/pgbackrest.conf"
+        return {shell(server, f"{backup_key}; grep ^SECRET_KEY= /etc/shop/environment") for server in SERVERS}
+
+    before, authority = on_hosts(), shell(FIRST, "cat /etc/bulkhead/pki/ca.crt")
+    (operator.project / VARIABLES / "secrets.yml").unlink()
+    operator.run("bulkhead secrets")
+    assert "postgres_backup_key" in operator.run("bulkhead converge", code=RefusedError.exit_code)
+    assert shell(FIRST, "cat /etc/bulkhead/pki/ca.crt") == authority
+
+    (operator.project / ".vault-password").unlink()
+    with operator.traffic():
+        assert "Not recovered" in operator.run("bulkhead secrets.recover")
+        operator.run("bulkhead secrets.replace-ca")
+    assert on_hosts() == before
+    assert authority not in shell(FIRST, "cat /etc/bulkhead/pki/ca.crt")
+    assert shell(FIRST, "systemctl show --property=Environment etcd").count("jwt") == 0
+    operator.run("bulkhead db.drill")  # reads a backup from before the loss
+    operator.run("bulkhead deploy")
+    assert not poll_until(operator.findings, lambda codes: not codes, seconds=400, poll_seconds=10)
+
+
 def test_staging_is_added(operator):
     subprocess.run(["podman", "update", "--memory=4g", RUNNER], check=True, capture_output=True)
     address = operator.reader.pebble.address
-    operator.run(f"bulkhead environment.add staging --hosts bulkhead@{address}")
+    operator.run(f"bulkhead environment.add staging --hosts bulkhead@{address} --backups none --notify none")
     operator.run("bulkhead --env staging converge")
     operator.run("bulkhead --env staging deploy")
     assert address in operator.run("bulkhead --env staging status")

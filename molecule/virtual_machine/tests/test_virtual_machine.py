@@ -64,7 +64,8 @@ def wait_until_serving(reader: Reader) -> dict:
 
 
 def test_refusal_of_root_has_a_command_that_creates_a_user(reader: Reader) -> None:
-    refusal = reader.run(f"bulkhead new shop --hosts root@{ADDRESS} --yes", capture=True).stderr
+    new = f"bulkhead new shop --hosts root@{ADDRESS} --backups none --notify none --yes"
+    refusal = reader.run(new, capture=True).stderr
     (command,) = re.findall(r"^ +(ssh .*)", refusal, re.MULTILINE)
     reader.follow([command.replace("ssh ", "ssh -o StrictHostKeyChecking=accept-new ", 1)])
     assert on_machine("whoami") == "root"

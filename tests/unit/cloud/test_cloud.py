@@ -22,6 +22,7 @@ from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
 from bulkhead.operations.commands.cloud import run
 from bulkhead.operations.releases.manifest import Manifest
 from bulkhead.operations.releases.store import local, shared
+from bulkhead.status.codes import Code
 from bulkhead.status.judge import Finding
 from tests.aws_emulator import Emulator
 from tests.aws_iam import Principal, Request
@@ -348,6 +349,8 @@ def test_host_is_replaced_only_while_the_others_are_healthy() -> None:
     run._require_health("db1", seen("db1: no SSH session", "the standby db1 does not stream"))
     with pytest.raises(RefusedError, match="another problem: db10 is down"):
         run._require_health("db1", seen("db1: no SSH session", "db10 is down"))
+    unprotected: Any = SimpleNamespace(findings=[Finding.of(Code.backup_bucket_missing, "shop", "", "")])
+    run._require_health("db1", unprotected)
 
 
 @pytest.mark.real_programs

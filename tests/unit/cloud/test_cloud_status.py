@@ -11,7 +11,7 @@ from typing import Any
 import boto3
 import pytest
 from cluster_fakes import facts, gone, inventory
-from finding_checks import codes, finding, notices
+from finding_checks import codes, finding
 from rich.console import Console
 
 from bulkhead.cluster.cloud_model import Target
@@ -43,7 +43,7 @@ def status(targets: Targets | None, environment: Inventory | None = None, **node
 
 def test_healthy_targets_are_shown(capsys: pytest.CaptureFixture[str]) -> None:
     report = status(states(lb1="healthy", lb2="healthy"))
-    assert (report.exit_code, notices(report)) == (0, [])
+    assert (report.exit_code, report.notices) == (0, ())
     assert report.data()["targets"][0] == {"host": "lb1", "port": 80, "state": "healthy", "reason": ""}
     render(report, Console())
     assert "port 443 lb1 healthy lb2 healthy" in " ".join(capsys.readouterr().out.split())
@@ -74,7 +74,7 @@ def test_port_without_a_pool_is_not_a_finding() -> None:
 def test_unreachable_host_is_one_finding_with_a_notice_about_its_address() -> None:
     report = status(states(lb1="healthy", lb2="unused"), lb2=gone("lb2"))
     assert not [code for code, _ in codes(report) if code.startswith("cloud")]
-    assert [(notice.code, notice.subject, notice.hint) for notice in notices(report)] == [
+    assert [(notice.code, notice.subject, notice.hint) for notice in report.notices] == [
         ("cloud_address_unverified", "lb2", "bulkhead cloud.apply")
     ]
 
@@ -94,7 +94,7 @@ def test_missing_credentials_leave_the_cluster_healthy(monkeypatch: pytest.Monke
     monkeypatch.setattr(boto3, "DEFAULT_SESSION", None)  # the session caches them
     report = status(Query(behind_nlb()).result(60))
     assert (report.exit_code, report.targets) == (0, ())
-    assert [(notice.code, "AWS_PROFILE" in notice.hint) for notice in notices(report)] == [
+    assert [(notice.code, "AWS_PROFILE" in notice.hint) for notice in report.notices] == [
         ("cloud_targets_unknown", True)
     ]
 
@@ -105,7 +105,7 @@ def test_slow_cloud_does_not_hold_up_status(emulator: Emulator) -> None:
     query = Query(behind_nlb())
     report = status(query.result(0))
     responds.set()
-    assert (report.exit_code, [notice.code for notice in notices(report)]) == (0, ["cloud_targets_unknown"])
+    assert (report.exit_code, [notice.code for notice in report.notices]) == (0, ["cloud_targets_unknown"])
     assert query.result(60) == Targets(PORTS)
 
 

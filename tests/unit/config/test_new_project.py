@@ -30,6 +30,7 @@ from tests.unit.config.test_inspection import STARTED, write
 from tests.unit.core.test_ssh import Listening, target_of
 
 SUITABLE = Facts("debian 13", "x86_64", True, False, 3900, 30, [22], [], {"10.0.0.2": "eth0"}, [], "eth0")
+DECLINED = {"backups": "none", "notify": "none", "dns": "none"}
 
 
 @pytest.fixture(autouse=True)
@@ -85,6 +86,8 @@ def test_bucket_url(url: str, expected: dict[str, Any]) -> None:
             for url in ("s3://shop", "https://a.org", "https://k:hunter2@a.org/shop", "https://[")
         ),
         {"uploads": "https://s3.example.org/shop"},  # the example has no uploads
+        {"backups": "https://k:hunter2@a.org/shop"},
+        {"smtp": "smtp.example.org"},
         {"network": "10.0.0.0/33"},
         {"app": "missing"},
         {"app": "."},
@@ -96,7 +99,7 @@ def test_bucket_url(url: str, expected: dict[str, Any]) -> None:
 def test_invalid_options_contact_no_host(given: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(run, "_with_hosts")
     with pytest.raises(SettingsError) as error:
-        run.operate(Request(**{"directory": "shop", "hosts": "a", **given}))
+        run.operate(Request(**{"directory": "shop", "hosts": "a", **DECLINED, **given}))
     assert "hunter2" not in str(error.value)
     assert not os.listdir()
 
@@ -296,15 +299,26 @@ def use_hosts(monkeypatch: pytest.MonkeyPatch, members: list[NewHost]) -> None:
     monkeypatch.setattr(run, "_with_hosts", with_hosts)
 
 
-def create(monkeypatch: pytest.MonkeyPatch, count: int, **given: str) -> None:
+def create(monkeypatch: pytest.MonkeyPatch, count: int, code: str = "", **given: str) -> None:
     """A project for an application with uploads, on hosts that are never contacted."""
     members = [
         NewHost(f"web{n}.invalid", 2222, "ada", f"198.51.100.{n}", f"192.0.2.{n}", 3900, False)
         for n in range(1, count + 1)
     ]
     use_hosts(monkeypatch, members)
-    write(Path("source"), {"shop/settings.py": STARTED + "MEDIA_ROOT = 'media'\n"})
-    run.operate(Request("shop", hosts="web.invalid", domain="shop.example.org", app="source", **given))
+    write(Path("source"), {"shop/settings.py": STARTED + "MEDIA_ROOT = 'media'\n", "shop/views.py": code})
+    run.operate(Request("shop", "web.invalid", "shop.example.org", "source", **DECLINED, **given))
+
+
+@pytest.mark.real_programs
+def test_three_hosts_need_a_place_for_uploads(monkeypatch: pytest.MonkeyPatch) -> None:
+    code = "from django.conf import settings\nopen(settings.MEDIA_ROOT + '/report')\n"
+    with pytest.raises(RefusedError, match=r"(?s)shop/views\.py.*--uploads object-store"):
+        create(monkeypatch, 3, code)
+    assert not Path("shop").exists()
+    create(monkeypatch, 3, code, uploads="object-store")
+    assert inventory.load().groups["object_stores"] == ("host1", "host2", "host3")
+    assert "needs_directory" not in Path("shop", run.inspection.FILE).read_text()
 
 
 @pytest.mark.real_programs
@@ -405,7 +419,8 @@ def test_example_fits_with_two_monitors_and_a_receiver(monkeypatch: pytest.Monke
     ]
     use_hosts(monkeypatch, members)
     monkeypatch.setenv("NOTIFY_SECRET", "s3cret")
-    run.operate(Request("shop", "a,b,c", notify="ops@example.org", smtp="ops@smtp.example.org"))
+    monkeypatch.setattr(run.offsite, "verify_receiver", mock.Mock())
+    run.operate(Request("shop", "a,b,c", notify="ops@example.org", smtp="ops@mail.invalid", backups="none"))
     cluster = inventory.load()
     assert cluster.groups["monitors"] == ("host2", "host3")
     assert cluster.groups["object_stores"] == ("host1", "host2", "host3")

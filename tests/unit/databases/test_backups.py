@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from cluster_fakes import HOSTS, cluster_of, facts, inventory
-from finding_checks import finding, notices
+from finding_checks import finding
 
 from bulkhead.cluster import backups, patroni
 from bulkhead.cluster.disks import BACKUPS, Disk
@@ -123,15 +123,19 @@ def test_disabled_backups_are_a_finding() -> None:
     assert problem.hint == "bulkhead secrets && bulkhead converge databases"
 
 
-def test_backups_on_database_hosts_are_a_notice() -> None:
-    shared = {**HOSTS, "builders": ["db3"]}
-    report = see(facts(), inventory(shared))
-    (notice,) = notices(report)
-    assert (notice.code, notice.subject) == ("backup_on_database_hosts", "db1,db2")
-    assert "backup_s3" in notice.hint
-    assert report.findings == ()
-    assert notices(see(facts(), inventory(shared, backup_s3={"bucket": "example"}))) == []
-    assert notices(see(facts(), inventory({**shared, "backups": ["db1", "lb1"]}))) == []
+@pytest.mark.parametrize("hosts", [HOSTS, {**HOSTS, "builders": ["db3"]}])
+def test_cluster_needs_a_bucket_or_the_opt_out(hosts: dict[str, list[str]]) -> None:
+    def report(**variables: Any) -> Any:
+        return see(facts(hosts), inventory(hosts, **{"opt_out": ["notifications"], **variables}))
+
+    assert "backup_s3" in finding(report(), "backup_bucket_missing", "example").hint
+    assert report().exit_code != HEALTHY
+    for answer in (
+        {"backup_s3": {"bucket": "example"}},
+        {"opt_out": ["backup_bucket", "notifications"]},
+        {"lab_name": "lab", "lab_state": "/lab"},
+    ):
+        assert (report(**answer).exit_code, report(**answer).notices) == (HEALTHY, ())
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 from cluster_fakes import facts, inventory
-from finding_checks import notices
 
 from bulkhead.node.load_balancers import probe as load_balancers_probe
 from bulkhead.node.metrics import hosts
@@ -50,7 +49,7 @@ def test_one_finding_with_the_cause_for_all_hosts(
     names = {"shop.example": state(days_left, failing_days), "www.shop.example": state(80)}
     nodes = {host: replace(facts().nodes[host], acme=names) for host in ("lb1", "lb2")}
     report = view(inventory(), facts(**nodes))
-    reported = [*report.findings, *notices(report)]
+    reported = [*report.findings, *report.notices]
     assert [(row.code, row.subject) for row in reported] == ([(code, "lb1,lb2")] if code else [])
     assert all(("203.0.113.9" in row.what) == bool(failing_days) for row in reported)
     assert report.exit_code == exit_code

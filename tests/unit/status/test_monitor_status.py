@@ -36,9 +36,10 @@ def monitor(name: str = "monitor1", **changes: Any) -> HostFacts:
     return replace(healthy, **changes)
 
 
-def status(receivers: Any = RECEIVERS, **nodes: HostFacts) -> View:
+def status(receivers: Any = RECEIVERS, opt_out: Any = (), **nodes: HostFacts) -> View:
     nodes = {"monitor1": monitor(), "monitor2": monitor("monitor2"), **nodes}
-    return view(inventory(GROUPS, monitor_receivers=receivers), facts(GROUPS, **nodes))
+    cluster = inventory(GROUPS, monitor_receivers=receivers, opt_out=["backup_bucket", *opt_out])
+    return view(cluster, facts(GROUPS, **nodes))
 
 
 def notices(report: View) -> list[str]:
@@ -139,8 +140,19 @@ def test_active_silence_is_one_notice_without_control_characters() -> None:
     assert notice.what.isprintable()
 
 
-def test_cluster_that_notifies_nobody_is_healthy_and_says_so() -> None:
+@pytest.mark.parametrize("receivers", [{}, None])
+def test_cluster_needs_a_receiver_or_the_opt_out(receivers: Any) -> None:
     alertmanager = replace(ALERTMANAGER, receivers=frozenset())
     nodes = {name: monitor(name, alertmanager=alertmanager) for name in GROUPS["monitors"]}
-    for report in (status({}, **nodes), view(inventory(), facts())):
-        assert (codes(report), notices(report)) == ([], ["nobody_notified"])
+    report = status(receivers, **nodes)
+    assert (codes(report), notices(report)) == (
+        [("monitor_no_receiver", "example")],
+        ["monitor_no_heartbeat"],
+    )
+    report = status(receivers, ["notifications"], **nodes)
+    assert (codes(report), notices(report)) == ([], [])
+
+
+def test_cluster_needs_monitors_unless_it_is_a_lab() -> None:
+    assert codes(view(inventory(opt_out=["backup_bucket"]), facts())) == [("monitor_no_receiver", "example")]
+    assert codes(view(inventory(opt_out=[], lab_name="lab", lab_state="/lab"), facts())) == []

@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 from cluster_fakes import facts, inventory
-from finding_checks import notices
 
 from bulkhead.node import updates
 from bulkhead.node.probes import node
@@ -39,7 +38,7 @@ def test_notice_leaves_the_cluster_healthy(changes: dict[str, Any], code: str, h
     report = status(db2=replace(CURRENT, **changes))
     data = json.loads(json.dumps(report.data()))
     assert (data["exit_code"], data["findings"]) == (HEALTHY, [])
-    (notice,) = (notice for notice in data["notices"] if notice["tier"] != "monitors")
+    (notice,) = data["notices"]
     assert (notice["code"], notice["severity"], notice["subject"]) == (code, "notice", "db2")
     assert notice["hint"].endswith(hint)
     assert all(text in shown(report) for text in ("HEALTHY", "NOTICES", notice["hint"]))
@@ -48,13 +47,13 @@ def test_notice_leaves_the_cluster_healthy(changes: dict[str, Any], code: str, h
 def test_other_updates_are_only_in_the_json() -> None:
     report = status(db2=replace(CURRENT, packages=["sed"]))
     assert report.data()["updates"]["db2"]["packages"] == ["sed"]
-    assert notices(report) == []
+    assert report.notices == ()
 
 
 def test_hosts_share_one_notice_that_fits_the_screen() -> None:
     pending = replace(CURRENT, security=[f"libpackage{number}" for number in range(40)])
     report = status(app1=pending, app2=pending)
-    assert [(notice.subject, notice.hint) for notice in notices(report)] == [("app1,app2", "bulkhead patch")]
+    assert [(notice.subject, notice.hint) for notice in report.notices] == [("app1,app2", "bulkhead patch")]
     assert max(map(len, shown(report).splitlines())) <= 80
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 from cluster_fakes import facts, inventory
-from finding_checks import codes, finding, notices
+from finding_checks import codes, finding
 from rich.console import Console
 
 from bulkhead.node.load_balancers.haproxy_meter import Meter, events
@@ -154,4 +154,4 @@ def test_counters_start_at_zero_and_omit_requests_from_before_a_restart(site):
 def test_a_stopped_meter_is_a_notice():
     node = replace(facts().nodes["lb1"], unknown={"traffic": "haproxy-meter.service is not running"})
     report = view(inventory(), facts(lb1=node))
-    assert (codes(report), [notice.code for notice in notices(report)]) == ([], ["traffic_unknown"])
+    assert (codes(report), [notice.code for notice in report.notices]) == ([], ["traffic_unknown"])

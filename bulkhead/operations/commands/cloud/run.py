@@ -20,6 +20,7 @@ from bulkhead.operations.commands.cloud.hosts_file import HOSTS, KNOWN_HOSTS, ho
 from bulkhead.operations.commands.hosts import run as hosts
 from bulkhead.operations.skeleton.membership import REPLACE, Peers
 from bulkhead.operations.skeleton.operation import Operation, print_line
+from bulkhead.status.codes import Code
 from bulkhead.status.facts import gather
 from bulkhead.status.report import View
 from bulkhead.status.view import view
@@ -124,7 +125,10 @@ def _require_other_hosts(host: str, planned: Plan) -> None:
 def _require_health(host: str, status: View) -> None:
     """Refuses while another host has a problem, because the cluster may then be unable to spare this one."""
     others = [
-        finding.what for finding in status.findings if not re.search(rf"\b{re.escape(host)}\b", finding.what)
+        finding.what
+        for finding in status.findings
+        if finding.code not in (Code.backup_bucket_missing.name, Code.monitor_no_receiver.name)
+        and not re.search(rf"\b{re.escape(host)}\b", finding.what)
     ]
     if others:
         raise RefusedError(

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from bulkhead.cluster import backups, disks
+from bulkhead.config import opt_out
 from bulkhead.config.backup_hosts import repository_hosts
 from bulkhead.config.inventory import Inventory
-from bulkhead.config.problem import listed
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.judge import Judge
@@ -106,12 +106,11 @@ def repositories_in_use(nodes: Iterable[HostFacts]) -> list[str]:
 
 
 def _check_location(judge: Judge) -> None:
-    hosts = repository_hosts(judge.inventory, repositories_in_use(judge.nodes("databases")))
-    if hosts and {host.name for host in judge.inventory.hosts("databases")}.issuperset(hosts):
-        which = "that host" if len(hosts) == 1 else "those hosts"
-        message = f"the backups share {listed(hosts)} with the database, so losing {which} loses both"
-        hint = "send them to a bucket: set backup_s3 (docs/backups.md)"
-        judge.report(Code.backup_on_database_hosts, hosts, message, hint)
+    variables = judge.inventory.variables
+    if not variables.get("backup_s3") and opt_out.is_required(opt_out.BACKUP_BUCKET, variables):
+        message = "the backups do not go to a bucket, so they would be lost with the hosts"
+        hint = f"set backup_s3 (docs/backups.md), or add {opt_out.BACKUP_BUCKET} to {opt_out.VARIABLE}"
+        judge.report(Code.backup_bucket_missing, judge.environment, message, hint)
 
 
 def _row(repository: backups.Repository, verified_at: float | None, wal: backups.WalQueue) -> Backups:
