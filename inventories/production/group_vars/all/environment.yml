@@ -14,5 +14,8 @@ virtual_addresses:
 # Public names of the application. They are added to the public certificate.
 public_names: [www.example.org]
 
+# Where the backups go (docs/backups.md). `key` and `secret` name two variables in secrets.yml.
+# backup_s3: {bucket: example-backups, region: eu-central-1, key: backup_access_key, secret: backup_secret_key}
+
 # Directory on the controller for built releases.
 release_store: .releases
