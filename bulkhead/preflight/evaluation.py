@@ -73,6 +73,9 @@ class Evaluation:
             for host in self._cluster.hosts_in(play):
                 for role in play.roles:
                     first.add(host, self._specs[role])
+        if isinstance(bucket := self._cluster.variable("backup_s3"), Mapping):  # it names its secrets
+            names = [name for name in map(bucket.get, ("key", "secret")) if isinstance(name, str)]
+            first.add(next(iter(first.hosts)), names)
         self._evaluators = [first]
         # A copy, because the first application's sizes are cached.
         self._invalid_entries = entries(replace(self._cluster))

@@ -87,6 +87,8 @@ def ask(given: Mapping[str, str | None], smtp: str | None) -> Offsite:
             smtp = _prompt("Mail server, as [USER@]HOST[:PORT]")
         receiver, secret = options.receiver(notify, smtp)
         secrets |= {SECRETS: {RECEIVER: secret}} if secret else {}
+    elif smtp is not None:
+        raise SettingsError("--smtp needs an email address in --notify.", hint="Omit --smtp.")
     if (provider := answer("dns")) is not None:
         secrets[dns_failover.SECRETS] = _dns_token(provider)
     return Offsite(bucket, receiver, provider, not re.search(rf"[?&]versioning={NONE}\b", url or ""), secrets)
