@@ -71,9 +71,15 @@ def _keep_last_runs(beat: ModuleType) -> None:
         sys.path.remove(programs)
 
 
+def _links() -> ModuleType:
+    return importlib.import_module("bulkhead_links")
+
+
 _AFTER_IMPORT = {
     "celery.beat": _keep_last_runs,
     "django.conf": _adapt_settings,
+    "django.core.files.storage.filesystem": lambda module: _links().sign_urls(module),
+    "django.core.handlers.exception": lambda module: _links().serve_links(module),
     "celery.app.base": lambda _module: importlib.import_module("bulkhead_celery"),
 }
 
