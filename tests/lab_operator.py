@@ -26,10 +26,13 @@ RECOVERY_SECONDS = 300
 STATE = Path(os.environ["BULKHEAD_STATE"])
 INVENTORY = STATE / "environment"  # a copy of the scenario's, which the tests edit
 LOG = STATE / f"log/{STATE.name}.log"
+_crashes: list[tuple[str, ...]] = []  # the commands that have killed hosts
 
 
 def run(*command: str, exit_code: int = 0) -> str:
     """Returns the output, which also goes to the log as it arrives."""
+    if command[:2] in (("podman", "kill"), ("podman", "rm"), ("podman", "pause")):
+        _crashes.append(command)
     with LOG.open("a+") as log:
         print(f"\n{time.strftime('%T', time.gmtime())} $ {shlex.join(command)}", file=log, flush=True)
         start = log.tell()
@@ -90,8 +93,18 @@ def status() -> dict[str, Any]:
     return report
 
 
+def dead_letters() -> list[dict[str, Any]]:
+    return list(json.loads(subprocess.check_output(["bulkhead", "dead-letters", "--json"]))["letters"])
+
+
 def healthy_status(*expected_codes: str) -> dict[str, Any]:
+    """After a crash, it discards the dead letters of the tasks that happened to be running."""
+
     def is_healthy(report: dict[str, Any]) -> bool:
+        if _crashes and "queue_dead_letters" in {finding["code"] for finding in report["findings"]}:
+            ids = [letter["id"] for letter in dead_letters() if letter["reason"] == "interrupted"]
+            if ids:
+                bulkhead("dead-letters.discard", "--id", ",".join(ids), "--yes")
         return all(finding["code"] in expected_codes for finding in report["findings"])
 
     report = poll_until(status, is_healthy, seconds=RECOVERY_SECONDS, poll_seconds=3)

@@ -12,11 +12,14 @@ from bulkhead.cluster.rabbitmq import DEAD_LETTERS
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.logins import logins_of, operator_logins
 from bulkhead.errors import FailedError, HostError, RefusedError
+from bulkhead.node.brokers.messages import INTERRUPTED, TIME_LIMIT
 
 PROBE = Probe("dead_letters")
 BASE_SECONDS = 120
 SLOWEST_MESSAGES_PER_SECOND = 20
 CAUSES = {
+    INTERRUPTED: "interrupted; it may have started",
+    TIME_LIMIT: "exceeded its time limit",
     "delivery_limit": "delivered too often",
     "rejected": "rejected by a worker",
     "expired": "expired in the queue",
@@ -31,7 +34,7 @@ class DeadLetter:
     task: str  # empty if it is not a message of Celery
     arguments: str
     queue: str  # where it failed
-    reason: str  # as RabbitMQ names it
+    reason: str  # a key of CAUSES
     time: int | None
 
     @property

@@ -9,13 +9,13 @@ from bulkhead.config.schema import Model, form
 
 OF_SETTINGS = (
     *("load", "overlay", "debug", "sqlite", "secret_key", "published_secret", "database_url", "django"),
-    *("localhost", "site_address", "address", "mail", "sessions", "local_cache", "eager_tasks", "lost_tasks"),
+    *("localhost", "site_address", "address", "mail", "sessions", "local_cache", "eager_tasks"),
     *("uploads", "overwritten_uploads", "own_storage", "local_files", "unwritable"),
     *("development", "open_permissions", "unset", "empty", "env_file", "incomplete"),
 )
 OF_PAGES = ("page", "redirect", "asset", "mixed_content", "no_page")
 # These have no effect. `bulkhead check` warns of them.
-OBSOLETE_FIELDS, OBSOLETE_WAIVERS = ("strict", "version"), ("unconfirmed_tasks",)
+OBSOLETE_FIELDS, OBSOLETE_WAIVERS = ("strict", "version"), ("unconfirmed_tasks", "lost_tasks")
 Waiver = Annotated[
     str,
     form(

@@ -19,7 +19,9 @@ class Queue(Model):
     )
     prefetch: Positive = Field(1, description="Messages that each process reserves in advance.")
     soft_time_limit_seconds: Positive = Field(600, description="After this time a task is asked to stop.")
-    time_limit_seconds: Positive = Field(630, description="After this time a task is killed.")
+    time_limit_seconds: Positive = Field(
+        630, description="After this time a task is killed. It becomes a dead letter."
+    )
     drain_deadline_seconds: Positive = Field(
         660, description="Time for a drained worker to finish its tasks."
     )

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bulkhead.node.app_check import addresses, database, exposure, state, tasks, trials, variables
+from bulkhead.node.app_check import addresses, database, exposure, state, trials, variables
 from bulkhead.node.app_check.model import Finding, Site
 from bulkhead.node.app_check.variables import Reads
 from bulkhead.node.release import settings_check
@@ -22,7 +22,7 @@ RULES = (
         state.storage,
     ),
     *(addresses.mail, exposure.development, exposure.open_permissions, exposure.django_checks),
-    *(tasks.tasks, database.own_url, database.current_site),
+    *(database.own_url, database.current_site),
 )
 MIN_SECRET_LENGTH = 8  # a shorter value would also match ordinary words
 

@@ -10,25 +10,15 @@ message cannot be moved, Celery holds it.
 
 from __future__ import annotations
 
-import logging
-import socket
 import time
 from typing import Any
 
-from bulkhead.node.brokers.messages import HEADERS, fresh_properties
+from bulkhead.node.application.republisher import Republisher
 
 # The longest is below the three hours for which a worker remembers a revoked task.
 DELAYS_SECONDS = (15, 120, 900, 7200)
 # As for Celery's own delay queues. Permissions, alerts and `bulkhead status` rely on it.
 PREFIX = "celery_delayed_"
-TIMEOUT_SECONDS = 10  # the worker's event loop waits meanwhile, and must not miss two heartbeats
-PAUSE_SECONDS = 10  # after a failure
-
-log = logging.getLogger("bulkhead.countdown")
-
-
-class BlockedError(Exception):
-    """The broker is low on memory or disk."""
 
 
 def delay_for(remaining_seconds: float) -> int | None:
@@ -36,106 +26,22 @@ def delay_for(remaining_seconds: float) -> int | None:
     return max((delay for delay in DELAYS_SECONDS if delay <= remaining_seconds), default=None)
 
 
-class DelayQueues:
-    """Publishes on its own connection: a blocked one would also block the worker's acknowledgements."""
-
-    def __init__(self, queue: str) -> None:
-        self._queue = queue
-        self._connection: Any = None
-        self._blocked = False
-        self._pause_until = 0.0
-
-    def put(self, template: Any, message: Any, delay: int) -> bool:
-        """Whether the broker has confirmed a copy of the message. `template` is the worker's connection."""
-        if time.monotonic() < self._pause_until:
-            return False
-        try:
-            self._publish(self._channel(template), message, delay)
-        except Exception as error:
-            log.warning("Tasks with a countdown wait in this worker, not in the broker: %r", error)
-            self._pause_until = time.monotonic() + PAUSE_SECONDS
-            if not self._blocked:  # the broker would not notice that a blocked connection closed
-                self._disconnect()
-            return False
-        return True
-
-    def _channel(self, template: Any) -> Any:
-        """A channel that has just accepted a message."""
-        if self._blocked:
-            self._await_unblocked()
-        if self._connection is not None:
-            try:
-                return self._probe()
-            except BlockedError:
-                raise
-            except Exception:  # closed while it was idle
-                self._disconnect()
-        options = {
-            **template.transport_options,
-            "confirm_publish": True,
-            "on_blocked": self._on_blocked,
-            "on_unblocked": self._on_unblocked,
-            "read_timeout": TIMEOUT_SECONDS,
-            "write_timeout": TIMEOUT_SECONDS,
-        }
-        self._connection = template.clone(heartbeat=0, transport_options=options)
-        self._connection.connect()
-        return self._probe()
-
-    def _probe(self) -> Any:
-        """Publishes a message that no queue receives. A task in its place would stay unread in a blocked
-        connection, and run a second time when the alarm clears."""
-        channel = self._connection.default_channel
-        channel.basic_publish(channel.prepare_message(b""), routing_key="", timeout=TIMEOUT_SECONDS)
-        return channel
-
-    def _on_blocked(self, _reason: str) -> None:
-        self._blocked = True
-        raise BlockedError("the broker is low on memory or disk")
-
-    def _on_unblocked(self) -> None:
-        self._blocked = False
-
-    def _await_unblocked(self) -> None:
-        """Raises BlockedError until the broker unblocks the connection, or closes it."""
-        try:
-            while self._blocked:
-                self._connection.drain_events(timeout=0.01)
-        except socket.timeout:  # noqa: UP041 - not TimeoutError in the Python 3.9 of some releases
-            self._on_blocked("")
-        except Exception as error:
-            log.info("The blocked connection was closed: %r", error)
-        self._disconnect()
-
-    def _publish(self, channel: Any, message: Any, delay: int) -> None:
-        name = f"{PREFIX}{delay}s.{self._queue}"
-        arguments = {
-            "x-queue-type": "quorum",
-            "x-message-ttl": delay * 1000,
-            "x-dead-letter-exchange": "",
-            "x-dead-letter-routing-key": self._queue,
-            "x-dead-letter-strategy": "at-least-once",
-            "x-overflow": "reject-publish",  # which at-least-once requires
-        }
-        channel.queue_declare(name, durable=True, auto_delete=False, arguments=arguments)
-        properties = fresh_properties(message.properties)
-        properties[HEADERS].pop("compression", None)  # Kombu has decompressed the body
-        copy = channel.prepare_message(message.body)
-        copy.properties = properties
-        channel.basic_publish(copy, routing_key=name, mandatory=True, timeout=TIMEOUT_SECONDS)
-
-    def _disconnect(self) -> None:
-        connection, self._connection, self._blocked = self._connection, None, False
-        if connection is not None:
-            connection.collect(socket_timeout=0.1)  # close() would wait for the broker
+def delay_queue(queue: str, delay: int) -> tuple[str, dict[str, Any]]:
+    """Its name and its arguments."""
+    return f"{PREFIX}{delay}s.{queue}", {
+        "x-queue-type": "quorum",
+        "x-message-ttl": delay * 1000,
+        "x-dead-letter-exchange": "",
+        "x-dead-letter-routing-key": queue,
+        "x-dead-letter-strategy": "at-least-once",
+        "x-overflow": "reject-publish",  # which at-least-once requires
+    }
 
 
-def delay_in_broker(app: Any, queue: str) -> None:
+def delay_in_broker(app: Any, queue: str, republisher: Republisher) -> None:
     from celery import bootsteps
     from celery.utils.time import maybe_iso8601, maybe_make_aware
     from celery.worker import state
-
-    delay_queues = DelayQueues(queue)
 
     def delay_of(message: Any) -> int | None:
         headers = message.headers or {}
@@ -157,11 +63,12 @@ def delay_in_broker(app: Any, queue: str) -> None:
                 is_amqp = worker.connection.transport.driver_type == "amqp"
 
                 def on_message(message: Any) -> None:
-                    delay = delay_of(message)
-                    if delay and delay_queues.put(worker.connection, message, delay):
-                        message.ack()
-                    else:
-                        handle(message)
+                    if delay := delay_of(message):
+                        name, arguments = delay_queue(queue, delay)
+                        if republisher.put(worker.connection, message, name, declare=arguments):
+                            message.ack()
+                            return
+                    handle(message)
 
                 return on_message if is_amqp else handle
 

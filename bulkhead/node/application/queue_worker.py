@@ -22,6 +22,8 @@ from bulkhead.node.application.command import BACKGROUND
 from bulkhead.node.application.countdown import delay_in_broker
 from bulkhead.node.application.gates import CONSUMER, CONSUMES
 from bulkhead.node.application.prefetch import count_by_consumer
+from bulkhead.node.application.receipts import keep_receipts
+from bulkhead.node.application.republisher import Republisher
 from bulkhead.node.notify import notify
 
 CHECK_SECONDS = 2
@@ -180,7 +182,9 @@ def main(arguments: list[str]) -> None:
     heed_signals(app)
     own_control_queue(app)
     count_by_consumer(app)
-    delay_in_broker(app, options.queue)
+    republisher = Republisher()
+    delay_in_broker(app, options.queue, republisher)
+    keep_receipts(app, options.queue, republisher)
     leave_at_once(signals)
     error_log.install()
     task_signals.label_messages()

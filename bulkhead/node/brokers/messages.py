@@ -6,8 +6,12 @@ from collections.abc import Mapping
 from typing import Any
 
 HEADERS = "application_headers"  # py-amqp's name for the property
-# RabbitMQ's records of deliveries and dead-lettering.
-HISTORY = ("x-death", "x-first-death-", "x-last-death-", "x-delivery-count", "x-acquired-count")
+# Copies of running tasks (application/receipts.py): their queues, their header, and the causes that it names.
+RECEIPTS_PREFIX = "celery_running."
+RECEIPT = "bulkhead_receipt"
+INTERRUPTED, TIME_LIMIT = "interrupted", "time_limit"
+# Records of deliveries and dead-lettering.
+HISTORY = ("x-death", "x-first-death-", "x-last-death-", "x-delivery-count", "x-acquired-count", RECEIPT)
 # `expiration` counts from the first publish. `user_id` must name the publisher, whose login may be another.
 OUTDATED = ("expiration", "user_id")
 

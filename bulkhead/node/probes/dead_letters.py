@@ -15,7 +15,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
-from bulkhead.node.brokers.messages import HEADERS, fresh_properties
+from bulkhead.node.brokers.messages import HEADERS, RECEIPT, fresh_properties
 
 CA_FILE = "/etc/bulkhead/pki/ca.crt"
 TIMEOUT_SECONDS = 30
@@ -54,12 +54,13 @@ def describe(message: Any) -> dict[str, Any]:
     headers = message.properties.get(HEADERS) or {}
     deaths = headers.get("x-death")
     death = deaths[0] if deaths and isinstance(deaths, list) else {}  # the latest
+    receipt = headers[RECEIPT] if isinstance(headers.get(RECEIPT), dict) else {}
     at = death.get("time")
     fields = {
         "id": headers.get("id") or message.properties.get("message_id"),
         "task": headers.get("task"),
-        "queue": death.get("queue"),
-        "reason": death.get("reason"),
+        "queue": receipt.get("queue") or death.get("queue"),
+        "reason": receipt.get("cause") or death.get("reason"),
         "arguments": " ".join(str(headers[name]) for name in ("argsrepr", "kwargsrepr") if name in headers),
     }
     texts = {name: str(value or "") for name, value in fields.items()}

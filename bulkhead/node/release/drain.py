@@ -17,7 +17,7 @@ MARGIN_SECONDS = 60  # systemd kills a service at its own deadline
 
 
 def drain(node: ApplicationHost, who: str) -> None:
-    """Each queue has its own deadline: tasks that have not finished by then are requeued."""
+    """Each queue has its own deadline: tasks that have not finished by then are interrupted."""
     if not any(service.drains for service in node.services) and not node.timers:
         raise Refusal("this host has no queue, scheduler, process or timer, so there is nothing to drain")
     # The mark comes first, so that nothing starts them again during the drain.
@@ -75,8 +75,8 @@ def wait_for_runs(busy: Sequence[Timer], began: float) -> None:
 
 def ended(result: str, service: Service) -> str:
     if result == "timeout":
-        requeued = ", with its tasks requeued," if service.kind == "queues" else ""
-        return f"killed at its deadline{requeued}"
+        tasks = ", with its running tasks," if service.kind == "queues" else ""
+        return f"killed at its deadline{tasks}"
     if result == "success":
         return "finished its work"
     return f"stopped ({result})"

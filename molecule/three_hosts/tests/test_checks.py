@@ -20,7 +20,7 @@ def test_check_deploys_nothing_and_a_broken_page_is_rolled_back():
     urls.write_text(source + BROKEN_LOGIN)
     try:
         report = json.loads(subprocess.check_output(["bulkhead", "app.check", "--json"]))
-        assert {problem["check"] for problem in report["problems"]} - {"empty"} == {"lost_tasks", "mail"}
+        assert {problem["check"] for problem in report["problems"]} - {"empty"} == {"mail"}
         assert on("host1", current) == before
         assert "worked before" in bulkhead(
             "deploy", "--yes", "--bake", "0", exit_code=RolledBackError.exit_code

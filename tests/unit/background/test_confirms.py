@@ -1,4 +1,4 @@
-"""`task.delay()` in a release, and what app.check says about tasks."""
+"""`task.delay()` in a release."""
 
 import os
 import signal
@@ -10,12 +10,12 @@ import pytest
 from bulkhead.cluster.waiting import poll_until
 from tests import loopback
 from tests.scenario import only_long
-from tests.unit.config.test_app_check import HOST, findings
-from tests.unit.config.test_overlay import POSTGRES, Project
+from tests.unit.config.test_overlay import Project
 
 pytestmark = pytest.mark.real_programs
 
 NAMESPACE = "app.config_from_object('django.conf:settings', namespace='CELERY')"
+PACKAGE = "from .celery import app"
 OWN = {"max_retries": 7}
 SHOW = """
 import json, shop.wsgi
@@ -45,9 +45,9 @@ def python(celery_python):
     return celery_python
 
 
-def project(python, root, settings="", configure=NAMESPACE, package="from .celery import app"):
+def project(python, root, settings="", configure=NAMESPACE):
     application = f"from celery import Celery\napp = Celery('shop')\n{configure}"
-    return Project(python, root, settings, **{"shop/celery.py": application, "shop/__init__.py": package})
+    return Project(python, root, settings, **{"shop/celery.py": application, "shop/__init__.py": PACKAGE})
 
 
 def test_release_confirms_and_keeps_the_projects_options(python, tmp_path):
@@ -69,19 +69,6 @@ def test_release_confirms_and_keeps_the_projects_options(python, tmp_path):
 def test_tasks_are_confirmed_without_django(python, first):
     show = "print(celery.Celery().connection_for_write().transport_options['confirm_publish'])"
     assert loopback.run(python, "-c", f"import {first}, celery; {show}").strip() == "True"
-
-
-@pytest.mark.parametrize("package", ["from .celery import app", ""])
-def test_check_warns_of_tasks_that_can_be_lost(python, tmp_path, package):
-    def warnings(site):
-        site.environment["QUEUES"] = "celery"
-        return {check for check, _, is_certain in findings(site) if not is_certain}
-
-    site = project(python, tmp_path / "defaults", POSTGRES + HOST, package=package)
-    assert warnings(site) == {"lost_tasks"}
-    assert warnings(site.inspect()) - {"local_cache"} == {"lost_tasks"}
-    safe = "CELERY_TASK_ACKS_LATE = True"
-    assert warnings(project(python, tmp_path / "safe", POSTGRES + HOST + safe, package=package)) == set()
 
 
 @only_long

@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster.rabbitmq import DELAY_PREFIX
-from bulkhead.node.application import countdown
-from bulkhead.node.application.countdown import DelayQueues, delay_for
+from bulkhead.node.application import republisher
+from bulkhead.node.application.countdown import delay_for, delay_queue
+from bulkhead.node.application.republisher import Republisher
 
 HEADERS = {"task": "shop.note", "compression": "application/x-gzip", "x-death": [], "x-delivery-count": 9}
 MESSAGE = SimpleNamespace(body=b"[]", properties={"application_headers": HEADERS, "expiration": "5"})
@@ -64,7 +65,7 @@ class Broker:
 
 @pytest.fixture(autouse=True)
 def _no_pause(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(countdown, "PAUSE_SECONDS", 0)
+    monkeypatch.setattr(republisher, "PAUSE_SECONDS", 0)
 
 
 @pytest.mark.parametrize("seconds", [-5, 0, 14.9, 15, 180, 5 * 3600 + 1, 30 * 86400])
@@ -77,23 +78,24 @@ def test_delays_expire_shortly_before_the_task_is_due(seconds: float) -> None:
 
 def test_republished_message_has_no_delivery_history() -> None:
     broker = Broker()
-    assert DelayQueues("mail").put(broker, MESSAGE, 120)
+    name, arguments = delay_queue("mail", 120)
+    assert Republisher().put(broker, MESSAGE, name, declare=arguments)
     assert broker.published == [("celery_delayed_120s.mail", {"application_headers": {"task": "shop.note"}})]
     assert "compression" in HEADERS, "Celery may still get the original"
 
 
 def test_a_blocked_broker_gets_one_connection_and_no_task() -> None:
-    broker, queues = Broker(), DelayQueues("mail")
+    broker, queues = Broker(), Republisher()
     broker.alarm = True
-    assert [queues.put(broker, MESSAGE, 15) for _ in range(3)] == [False] * 3
+    assert [queues.put(broker, MESSAGE, "mail") for _ in range(3)] == [False] * 3
     assert (broker.connections, broker.published) == (1, [])
     broker.alarm = False
-    assert queues.put(broker, MESSAGE, 15)
+    assert queues.put(broker, MESSAGE, "mail")
 
 
 def test_a_connection_that_closed_while_idle_is_replaced() -> None:
-    broker, queues = Broker(), DelayQueues("mail")
-    queues.put(broker, MESSAGE, 15)
+    broker, queues = Broker(), Republisher()
+    queues.put(broker, MESSAGE, "mail")
     broker.failures = 1
-    assert queues.put(broker, MESSAGE, 15)
+    assert queues.put(broker, MESSAGE, "mail")
     assert (broker.connections, len(broker.published)) == (2, 2)

@@ -62,6 +62,15 @@ def test_cause_is_the_latest_death_and_key_is_stable() -> None:
     assert first == second
 
 
+def test_a_receipt_names_the_queue_and_the_cause_of_its_task() -> None:
+    headers = {
+        "x-death": [{"queue": "celery_running.mail.host1.0", "reason": "expired"}],
+        "bulkhead_receipt": {"token": "t", "queue": "mail", "cause": "interrupted"},
+    }
+    letter = DeadLetter(**describe(SimpleNamespace(body=b"", properties={"application_headers": headers})))
+    assert (letter.queue, letter.reason) == ("mail", "interrupted")
+
+
 def test_a_message_without_headers_has_its_key_as_id() -> None:
     letter = DeadLetter(**describe(SimpleNamespace(body=b"x", properties={})))
     assert (letter.id, letter.task, letter.cause) == (letter.key, "", "unknown")

@@ -360,6 +360,12 @@ def test_tasks_that_are_not_due_are_no_finding() -> None:
     assert [(row.name, row.kind) for row in seen.queues[3:]] == [("celery_delayed_900s.mail", "delayed")]
 
 
+def test_receipts_of_a_dead_worker_are_not_a_stuck_queue() -> None:
+    receipts = queue("celery_running.mail.app1.0", ready=2, consumers=0)
+    seen = see(broker_facts(queues=(*all_queues(), receipts)))
+    assert (list(seen.findings), list(seen.queues[3:])) == ([], [])
+
+
 def test_2000_unlisted_queues_are_one_finding_and_a_short_table() -> None:
     more = (queue(f"tenant{number}", ready=number + 1, consumers=0) for number in range(2000))
     seen = see(broker_facts(queues=(*all_queues(), *more)))

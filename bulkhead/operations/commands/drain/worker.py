@@ -35,7 +35,7 @@ class DrainPlan:
     def lines(self, tier: Tier) -> list[str]:
         shown = [f"This stops the workers of {self.host}. Running tasks finish first:"]
         for name, seconds in tier.deadlines.items():
-            shown.append(f"  queue {name}: up to {seconds} s; a longer task is stopped and runs again later")
+            shown.append(f"  queue {name}: up to {seconds} s; a longer task is interrupted")
         if tier.has_scheduler and SCHEDULER not in self.unserved:
             shown.append("  the scheduler: another host takes over")
         for name, seconds in tier.processes.items():

@@ -48,7 +48,7 @@ def run_restart(operation: Operation, cluster: WorkerCluster) -> None:
     tier = cluster.tier
     notes = [
         *(
-            f"Tasks of {queue} have {seconds} s to finish. Longer ones are requeued."
+            f"Tasks of {queue} have {seconds} s to finish. Longer ones are interrupted."
             for queue, seconds in tier.deadlines.items()
         ),
         *(

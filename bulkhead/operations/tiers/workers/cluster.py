@@ -1,8 +1,8 @@
 """Reads which worker host serves what, and drains workers through the host's release program.
 
 The program (bulkhead/node/release) stops each service within its own deadline. A task that has not finished
-by then is requeued. A mark on the host keeps a reboot, a converge or a deploy from starting workers that an
-operator has drained.
+by then is interrupted. A mark on the host keeps a reboot, a converge or a deploy from starting workers that
+an operator has drained.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ class WorkerService(Service):
         self._require_spare(hosts)
         notes = []
         if seconds := max(self._cluster.tier.deadlines.values(), default=0):
-            notes.append(f"Running tasks have up to {seconds} s to finish. Longer ones run again elsewhere.")
+            notes.append(f"Running tasks have up to {seconds} s to finish. Longer ones are interrupted.")
         if len(self.hosts) == 1:
             notes.append(f"Jobs wait while {hosts[0]}, the only worker host, is out of service.")
         return notes

@@ -9,6 +9,7 @@ from typing import Any
 
 from bulkhead.cluster import rabbitmq
 from bulkhead.config.problem import listed
+from bulkhead.node.brokers.messages import RECEIPTS_PREFIX
 from bulkhead.status.codes import Code
 from bulkhead.status.judge import Judge
 from bulkhead.status.tiers.brokers import members
@@ -125,13 +126,15 @@ def _described(judge: Judge, queue: rabbitmq.Queue | None, name: str, raw: Mappi
 def _dead_letters(judge: Judge, queue: rabbitmq.Queue) -> Queue:
     reason = ""
     if queue.messages:
-        reason = f"{messages(queue.messages)} failed: delivered too often, or rejected by a worker"
+        reason = f"{messages(queue.messages)} failed: interrupted, timed out or rejected"
         message = f"queue {queue.name}: {reason}"
         judge.report(Code.queue_dead_letters, queue.name, message, judge.command_line("dead-letters"))
     return _row(queue, "dead letters", reason)
 
 
 def _is_shown(queue: rabbitmq.Queue) -> bool:
+    if queue.name.startswith(RECEIPTS_PREFIX):
+        return False
     return bool(queue.messages) or (
         queue.kind == "quorum" and not queue.name.startswith(rabbitmq.DELAY_PREFIX)
     )

@@ -119,6 +119,6 @@ groups:
             bulkhead --environment {{ $labels.environment }}
             dead-letters{{ with $labels.application }} --app {{ . }}{{ end }}
           description: >-
-            Messages were delivered too often, or rejected by a worker. Fix the cause and run
+            Tasks were interrupted, timed out or rejected. Fix the cause and run
             `bulkhead dead-letters.retry`, or discard them.
           runbook_url: docs/alerts.md#deadletters

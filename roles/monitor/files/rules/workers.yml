@@ -74,7 +74,7 @@ groups:
       - alert: QueueUnlisted
         expr: |
           max by (environment, application, queue) (
-            rabbitmq_detailed_queue_messages_ready{queue!~"(.+[.])?(dead_letters|celery_delayed_.*)"} > 0
+            rabbitmq_detailed_queue_messages_ready{queue!~"(.+[.])?(dead_letters|celery_(delayed|running).*)"} > 0
             and rabbitmq_detailed_queue_consumers == 0
           )
           and on (environment) bulkhead_queue_time_limit_seconds
