@@ -58,7 +58,7 @@ class RolledBackError(FailedError):
 
 
 class PartialError(FailedError):
-    """The operation finished, but some hosts, within its failure budget, do not have the release."""
+    """The release is live, but not on every host, or a step after the rollout has failed."""
 
 
 class HeldError(FailedError):

@@ -11,6 +11,7 @@ from bulkhead.terminal.tasks import operation
 
 SKIP = "Hosts to leave out, comma-separated. They catch up by themselves when they return."
 DOWNTIME = "Migrate even if users may get the maintenance page."
+OVERWRITE = "Apply this checkout even if that undoes changes from another one."
 DATA_LOSS = "Migrate even if that loses the data that the plan names."
 
 
@@ -84,6 +85,7 @@ def dashboard(
     skip=SKIP,
     ref="Build this branch, tag or commit of the source.",
     source="Build this directory instead of application.source, as in CI.",
+    overwrite=OVERWRITE,
     app=ONE,
 )
 def deploy(
@@ -105,6 +107,7 @@ def deploy(
     app: str | None = None,
     accept_downtime: bool = False,
     accept_data_loss: bool = False,
+    overwrite: bool = False,
 ) -> None:
     """Deploy a release in batches, without downtime."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -129,6 +132,7 @@ def deploy(
         skip=skip,
         ref=ref,
         source=source,
+        overwrite=overwrite,
         accept_downtime=accept_downtime,
         accept_data_loss=accept_data_loss,
     )

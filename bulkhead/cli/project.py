@@ -6,6 +6,7 @@ from typing import Any
 
 from invoke.context import Context
 
+from bulkhead.cli.operations import OVERWRITE
 from bulkhead.terminal.tasks import operation
 
 ENVIRONMENT_HELP: dict[str, Any] = {
@@ -112,6 +113,7 @@ def check(_context: Context) -> None:
     full="Run every play, also those whose hosts and settings are unchanged.",
     yes="Do not ask before a step that cannot be undone.",
     accept="Do not ask about these topics, with commas: ports, disks, uploads, settings, rabbitmq.",
+    overwrite=OVERWRITE,
 )
 def converge(
     _context: Context,
@@ -122,11 +124,21 @@ def converge(
     full: bool = False,
     yes: bool = False,
     accept: str | None = None,
+    overwrite: bool = False,
 ) -> None:
     """Bring hosts to the state that the inventory describes."""
     from bulkhead.operations.commands.converge.run import converge as operate
 
-    operate(tier, limit=limit, dry_run=dry_run, start_empty=start_empty, full=full, yes=yes, accept=accept)
+    operate(
+        tier,
+        limit=limit,
+        dry_run=dry_run,
+        start_empty=start_empty,
+        full=full,
+        yes=yes,
+        accept=accept,
+        overwrite=overwrite,
+    )
 
 
 @operation(

@@ -28,6 +28,7 @@ jobs:
           repository: ${{ vars.CLUSTER_REPOSITORY }}
           ssh-key: ${{ secrets.SSH_KEY }}
           path: cluster
+          fetch-depth: 0  # a deploy checks that this history has the changes that the hosts have
           persist-credentials: false
       - name: Install Bulkhead
         env:

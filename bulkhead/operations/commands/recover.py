@@ -232,7 +232,8 @@ class Recovery:
             home = Operation(inventory.cluster, "lb.failback", yes=True)
             failover.operate(home, connections, move.home, drain_deadline="5")
         options = {"bake": 0, "no_migrate": True, "max_failed": len(self._unreachable)}
-        deploy.operate(inventory, connections, DeployRequest("deploy", release, options=options, yes=True))
+        request = DeployRequest("deploy", release, options=options, yes=True, overwrite=True)
+        deploy.operate(inventory, connections, request)
         self._say(
             "No migration ran. To deploy the current source and its migrations, run: "
             + inventory.command_line("deploy")

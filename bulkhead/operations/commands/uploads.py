@@ -19,6 +19,7 @@ from bulkhead.config.inventory import Host
 from bulkhead.config.uploads import GROUP
 from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
 from bulkhead.node.object_stores.garage_member import IMPORTED
+from bulkhead.operations.releases import checkout
 from bulkhead.operations.releases.manifest import PROGRAM as RELEASE
 from bulkhead.operations.skeleton import playbooks
 from bulkhead.operations.skeleton.operation import Operation
@@ -89,6 +90,7 @@ def _move_volume(operation: Operation, connections: Connections) -> None:
             f"while the inventory still has the volume. {GUIDE}",
         )
     playbooks.check()
+    project = checkout.current(inventory, connections)
     operation.say(
         f"Move the uploads of {inventory.environment_name} to its object store ({_size(connections, host)}):"
     )
@@ -101,7 +103,11 @@ def _move_volume(operation: Operation, connections: Connections) -> None:
     if not operation.confirm("Import?"):
         return
     steps = Steps(len(titles))
-    with operation.locked(connections) as actions, operation.record():
+    with (
+        operation.locked(connections) as actions,
+        operation.record(),
+        project.applied(operation.name, operation.say),
+    ):
         steps.step(titles[0], host=host.name)
         _copy(actions, connections, host, source, steps)
         for store in stores:

@@ -27,6 +27,7 @@ from bulkhead.errors import (
 from bulkhead.node.application.service_environment import fits
 from bulkhead.operations.commands.deploy import run as deploy
 from bulkhead.operations.commands.deploy.request import DeployRequest
+from bulkhead.operations.releases.checkout import Checkout
 from bulkhead.operations.skeleton.operation import print_line
 from bulkhead.projects.variables import edit
 from bulkhead.projects.variables.edit import Changes
@@ -89,7 +90,7 @@ def operate(
     except NoReleaseError:
         _only_save(own, changes, request, "No release is live yet. The first deploy applies it.")
     except PartialError as error:
-        _save_live(own, changes)
+        _save_live(own, connections, changes)
         error.hint += "\n  The change is live, and in the project. To undo it, set the previous value."
         raise
     except Error as error:
@@ -101,7 +102,7 @@ def operate(
         raise stopped from None
     else:
         if not request.dry_run:
-            _save_live(own, changes)
+            _save_live(own, connections, changes)
 
 
 def _require_plain(own: Inventory, name: str, value: str | None) -> None:
@@ -144,10 +145,10 @@ def _save(own: Inventory, changes: Changes) -> None:
     edited = edit.planned(own, changes)  # again, to keep what the operator has edited meanwhile
     edited.save()
     for path in edited.files:
-        print_line(f"Saved {path}. Commit it, or a deploy from another checkout undoes the change.")
+        print_line(f"Saved {path}. Commit it: other checkouts need it for their next deploy.")
 
 
-def _save_live(own: Inventory, changes: Changes) -> None:
+def _save_live(own: Inventory, connections: Connections, changes: Changes) -> None:
     try:
         _save(own, changes)
     except SettingsError as error:
@@ -155,6 +156,7 @@ def _save_live(own: Inventory, changes: Changes) -> None:
             f"The hosts have the change, but the project does not. {error.message}",
             hint="Fix that, and repeat this command. Otherwise the next deploy undoes the change.",
         ) from None
+    Checkout(own, connections).record("settings.set", print_line)
 
 
 def _unsaved(own: Inventory, error: Error) -> str:

@@ -57,12 +57,23 @@ def test_a_url_is_read_at_its_branch_tag_or_commit(shop):
 
 
 def test_work_tree_includes_uncommitted_changes(shop):
-    write(shop, {"third.py": ""})
-    release_inputs = read(shop)
-    assert "third.py" in paths(release_inputs)
-    assert not release_inputs.commit.endswith("-dirty")  # no file of the commit differs
+    commit = read(shop).commit
     write(shop, {"first.py": "changed = True\n"})
-    assert read(shop).commit == f"{release_inputs.commit}-dirty"
+    assert (read(shop).commit, read(shop).warnings) == (f"{commit}-dirty", [])
+
+
+def test_untracked_file_is_named_and_claims_no_commit(shop):
+    commit = read(shop).commit
+    write(shop, {"shop.dump": ""})
+    release_inputs = read(shop)
+    assert "shop.dump" in paths(release_inputs)
+    assert release_inputs.commit == f"{commit}-dirty"
+    assert "shop.dump" in release_inputs.warnings[0]
+
+
+def test_ignored_directory_claims_no_commit(shop):
+    repository(write(shop, {".gitignore": "copy\n", "copy/requirements.txt": "django\n"}))
+    assert read(shop / "copy").commit == ""
 
 
 def test_submodules_are_a_part_of_the_source(shop, tmp_path):

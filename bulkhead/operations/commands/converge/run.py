@@ -13,14 +13,15 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory, check_files, load
 from bulkhead.errors import FailedError, SettingsError
 from bulkhead.operations.commands.converge import applications, consent, unchanged
+from bulkhead.operations.releases.checkout import Checkout
 from bulkhead.operations.skeleton.operation import Operation, print_line, require_converged
 from bulkhead.operations.skeleton.playbooks import (
     PLAYBOOKS,
     UPDATE_FIREWALLS,
-    apply,
     cluster_variables,
     has_firewall,
     is_partial,
+    play,
     run_playbook,
 )
 
@@ -53,6 +54,7 @@ def converge(
     full: bool = False,
     yes: bool = False,
     accept: str | None = None,
+    overwrite: bool = False,
 ) -> None:
     if tier is not None and tier not in tiers():
         raise SettingsError(f"There is no tier {tier!r}.", hint=f"Tiers: {', '.join(tiers())}.")
@@ -86,6 +88,9 @@ def converge(
         if tier and not dry_run:  # it would install this version's programs beside the other tiers' old state
             connections.map_hosts(operation.inventory.everyone.values(), connections.require_archive)
             require_converged(operation.inventory, connections, exempt=())
+        checkout = Checkout(operation.inventory, connections)
+        if not overwrite:
+            checkout.require_current(f"{operation.command} --overwrite")
         questions = consent.questions(operation, connections, playbook)
         accepted = consent.ask(operation, questions, accepted)
         if dry_run:
@@ -94,12 +99,16 @@ def converge(
         if any(question.topic == "settings" for question in questions):
             applications.accept(operation.inventory, connections)
         answers = {ACCEPTED: sorted(accepted)}
-        if is_complete and not start_empty and (Path(directory) / recording.INPUTS).exists():
-            with operation.locked(connections, if_possible=True), operation.record():
+        details = {"limit": limit} if limit else {}
+        with (
+            operation.locked(connections, if_possible=True),
+            operation.record(**details),
+            checkout.applied(name, operation.say),
+        ):
+            if is_complete and not start_empty and (Path(directory) / recording.INPUTS).exists():
                 _play_pending(operation, connections, Path(directory), answers, full=full)
-        else:
-            details = {"limit": limit} if limit else {}
-            apply(operation, connections, playbook, arguments, variables | answers, **details)
+            else:
+                play(operation, connections, playbook, arguments, variables | answers)
 
 
 def _preview(

@@ -11,7 +11,7 @@ from cryptography import x509
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
-from bulkhead.errors import FailedError
+from bulkhead.errors import FailedError, PartialError
 from bulkhead.node.probes.node import CERTIFICATE
 from bulkhead.operations.skeleton import playbooks
 from bulkhead.status.certificates import renewal_period
@@ -20,18 +20,18 @@ from bulkhead.status.facts import probe_hosts
 
 def renew(
     inventory: Inventory, connections: Connections, skipped: Collection[str], say: Callable[[str], None]
-) -> None:
-    """Only reports a failure: the release is live, and the certificates are valid for months."""
+) -> bool:
+    """Returns whether no certificate is due any more."""
     hosts = [host for name, host in inventory.everyone.items() if name not in skipped]
     nodes = probe_hosts(inventory, connections, hosts, only=("certificates",))
     due = {
         host.name: names for host in hosts if (names := _names_if_due(host, nodes[host.name].certificates))
     }
     if not due:
-        return
+        return True
     if not all(_has_same_authorities(inventory.host(name), nodes[name].certificates) for name in due):
-        say("Warning: certificates are due, but the inventory has other CAs. Run: bulkhead status")
-        return
+        say("Certificates are due, but the inventory has other CAs than the hosts. See: bulkhead status")
+        return False
     say(f"Renewing the certificates of {listed(due)}.")
     # The same names, because this inventory may be older or newer than the last converge.
     variables = {"renewed_names": due, "pki_names": "{{ renewed_names[inventory_hostname] }}"}
@@ -40,7 +40,15 @@ def renew(
             "certificates", ["--limit", ",".join(due)], variables, again="converge", to_stderr=True
         )
     except FailedError:
-        say("Warning: some certificates were not renewed. Fix the cause above, then run: bulkhead converge")
+        return False
+    return True
+
+
+def not_renewed() -> PartialError:
+    return PartialError(
+        "The release is live, but certificates that are due were not renewed.",
+        hint="Fix the cause above, then run: bulkhead converge",
+    )
 
 
 def _names_if_due(host: Host, files: Mapping[str, str]) -> list[str]:

@@ -25,6 +25,7 @@ from bulkhead.operations.commands.deploy.plan_text import lines
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.settings import Settings, settings_of
 from bulkhead.operations.commands.deploy.target import choose
+from bulkhead.operations.releases.checkout import Checkout, described
 from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.store.local import manifest_of
 from bulkhead.operations.tiers.application import facts
@@ -47,6 +48,7 @@ class Preparation:
     unfinished: history.Left | None  # the interrupted operation that this one follows
     host_settings: Mapping[str, OwnSettings]  # also of skipped hosts
     known: KnownWarnings
+    checkout: Checkout
     restore_point: str  # before the migrations that have run since the target was live
 
     @property
@@ -131,12 +133,22 @@ def prepare(
     application, skipped = inventory.checked_application(), left_out.parse(inventory, request.skip)
     host_settings = _host_settings(inventory, application, request, say)
     inventory = left_out.without(inventory, skipped)
-    with ThreadPoolExecutor(1) as background:
+    with ThreadPoolExecutor(2) as background:
+        reading = background.submit(Checkout, inventory, connections)
         ledger = background.submit(history.past_operations, inventory, connections)
         cluster_facts = facts.settled(inventory, connections, application)
     operations = ledger.result()
     last, known = history.left_by(operations), KnownWarnings(operations, inventory.command_line)
     request = _continuing(request, last, inventory.command_line)
+    checkout = reading.result()
+    if request.operation != ROLLBACK and not request.overwrite:
+        command = "bulkhead converge" if request.keeps_release else inventory.command_line("deploy")
+        checkout.require_current(f"{command} --overwrite")
+    elif request.operation == ROLLBACK and (missing := checkout.missing()):
+        say(
+            f"WARNING: the hosts keep their current secrets. This checkout lacks changes:{described(missing)}"
+        )
+        host_settings = {host: {"secrets": {}} for host in host_settings}
     settings = _deploy_settings(inventory, request, cluster_facts)
     facts.require_hosts(cluster_facts, settings.max_failed, skipped)  # before a build, which takes minutes
 
@@ -177,6 +189,7 @@ def prepare(
         unfinished=last if last and last.open else None,
         host_settings=host_settings,
         known=known,
+        checkout=checkout,
         restore_point=resume.restore_point(operations, target.id),
     )
 

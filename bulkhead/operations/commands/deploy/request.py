@@ -22,4 +22,5 @@ class DeployRequest:
     values: Mapping[str, str | None] | None = None  # settings instead of the project's; None removes one
     accept_downtime: bool = False
     accept_data_loss: bool = False
+    overwrite: bool = False  # what another checkout has applied
     keeps_release: bool = False  # only the settings change; nothing is built or migrated

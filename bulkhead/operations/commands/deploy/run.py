@@ -72,7 +72,9 @@ def operate(
                 release=plan.target.id,
             )
             if not request.dry_run:
-                _wrap_up(operation, connections, prepared)
+                _record(operation, connections, prepared)
+                if plan.operation == DEPLOY and not _renew(operation, connections, prepared):
+                    raise certificates.not_renewed()
             return
         prepared.require_sound()
         prepared = examined(prepared, say_line)
@@ -146,28 +148,34 @@ def _act(
             with view, judge.following(view.say, view.traffic, stopping):
                 rollout.run()
         except PartialError:  # the release is live
-            live_release.record(inventory, connections, plan.target.id, say)
+            _record(operation, connections, prepared)
             raise
         finally:
             _draw(inventory, progress, judge, started)
         if plan.is_first and not plan.skipped and prepared.application.queues and inventory.hosts("workers"):
             wait_counted(RealWorkerCluster(inventory, connections, actions))  # or `status` reports an outage
-        _wrap_up(operation, connections, prepared)
+        with ThreadPoolExecutor(1) as background:
+            recorded = background.submit(_record, operation, connections, prepared)
+            is_renewed = plan.operation != DEPLOY or _renew(operation, connections, prepared)
+        recorded.result()
         prune.here(store_of(inventory), prune.spared(plan), settings.keep_releases, say)
         rollout.require_working()  # last, when it has had the most requests
     say(f"{_outcome(plan)} in {unix_now() - began:.0f} s.{progress.out_of_service()}")
     if summary := judge.summary():
         say(summary)
+    if not is_renewed:
+        raise certificates.not_renewed()
 
 
-def _wrap_up(operation: Operation, connections: Connections, prepared: Preparation) -> None:
-    """Also after a deploy that changed nothing."""
-    inventory, plan, say = operation.inventory, prepared.plan, operation.say
-    with ThreadPoolExecutor(1) as background:
-        recorded = background.submit(live_release.record, inventory, connections, plan.target.id, say)
-        if plan.operation == DEPLOY:
-            certificates.renew(inventory.cluster, connections, prepared.skipped, say)
-    recorded.result()
+def _record(operation: Operation, connections: Connections, prepared: Preparation) -> None:
+    """What is live: the release for a recovery, and the project's files for other checkouts."""
+    live_release.record(operation.inventory, connections, prepared.plan.target.id, operation.say)
+    if prepared.plan.operation == DEPLOY:
+        prepared.checkout.record(operation.name, operation.say)
+
+
+def _renew(operation: Operation, connections: Connections, prepared: Preparation) -> bool:
+    return certificates.renew(operation.inventory.cluster, connections, prepared.skipped, operation.say)
 
 
 def _outcome(plan: DeployPlan) -> str:

@@ -24,6 +24,7 @@ from bulkhead.config.tiers import TIERS
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, SettingsError
 from bulkhead.operations.commands.hosts import leftovers, marks, release
 from bulkhead.operations.commands.hosts.plan import Plan, make, make_tier_removal, memberships_of
+from bulkhead.operations.releases import checkout
 from bulkhead.operations.skeleton import playbooks, rolling
 from bulkhead.operations.skeleton.membership import ADD, REMOVE, Membership, Peers
 from bulkhead.operations.skeleton.operation import Operation
@@ -83,6 +84,7 @@ def operate(
         for name in names:
             operation.inventory.host(name)
     with operation.locked(connections, exempt=names) as actions:
+        project = checkout.current(operation.inventory, connections)
         survey = take(operation.inventory, connections, names)
         plan = make_tier_removal(names, tiers, survey) if tiers else make(operation.kind, names, survey)
         change = Change(operation, connections, actions, survey, plan)
@@ -95,7 +97,8 @@ def operate(
         is_destructive = bool(plan.retire or plan.forget)
         if not operation.confirm("Continue?", answer=",".join(names) if is_destructive else "yes"):
             return
-        with operation.record(host=",".join(names), **({"tier": ",".join(tiers)} if tiers else {})) as record:
+        details = {"host": ",".join(names), **({"tier": ",".join(tiers)} if tiers else {})}
+        with operation.record(**details) as record, project.applied(operation.name, operation.say):
             _run(operation, steps, record)
     for line in change.result(names):
         operation.say(line)

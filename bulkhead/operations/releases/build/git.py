@@ -37,12 +37,23 @@ def environment() -> dict[str, str]:
 
 
 def commit_of(directory: Path) -> str:
-    """Returns a work tree's commit, with "-dirty" if it has changes. Empty outside a repository."""
-    command = ["git", "-C", str(directory), "describe", "--always", "--dirty", "--exclude=*", "--abbrev=40"]
+    """Returns a work tree's commit, with "-dirty" if the directory differs from it, even by a new file.
+    Empty outside a repository, and if the commit lacks the directory."""
+    changes = ("status", "--porcelain", "--untracked-files=normal", "--ignore-submodules=none", "--", ".")
+    if not _output(directory, "ls-tree", "HEAD"):
+        return ""
+    return _output(directory, "rev-parse", "HEAD").strip() + "-dirty" * bool(_output(directory, *changes))
+
+
+def tracked(directory: Path) -> set[str]:
+    return set(_output(directory, "ls-files", "-z", "--recurse-submodules").split("\0")[:-1])
+
+
+def _output(directory: Path, *arguments: str) -> str:
+    """Empty outside a repository."""
+    command = ["git", "--no-optional-locks", "-C", str(directory), *arguments]
     try:
-        return subprocess.run(
-            command, capture_output=True, text=True, check=True, env=environment()
-        ).stdout.strip()
+        return os.fsdecode(subprocess.run(command, capture_output=True, check=True, env=environment()).stdout)
     except (OSError, subprocess.CalledProcessError):
         return ""
 

@@ -42,6 +42,7 @@ def read(application: Application, revision: str = "", varying: Collection[str] 
             if path not in files and not (opened.root / path).is_relative_to(opened.project):
                 files |= {file.path: file for file in _below(opened, path)}
         warnings = local_files.ignored_warnings(opened, list(files.values()))
+        warnings += local_files.untracked_warnings(opened, list(files.values()))
         requirements.require_locked_sources(required)
         modules.refuse_copies(files, opened.name)
         given = local_files.cluster_variables(application, varying)

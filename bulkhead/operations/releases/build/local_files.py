@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from pathlib import Path
 
 from dotenv.parser import parse_stream
 
@@ -18,6 +19,7 @@ from bulkhead.config.problem import listed
 from bulkhead.node.app_check.variables import is_env_file
 from bulkhead.operations.releases.build import git
 from bulkhead.operations.releases.build.source import Source, SourceFile
+from bulkhead.terminal.text import plural
 
 
 def cluster_variables(application: Application, varying: Collection[str]) -> set[str]:
@@ -36,6 +38,23 @@ def without_variables(file: SourceFile, names: Collection[str]) -> SourceFile:
         return file
     text = "".join(binding.original.string for binding in bindings if binding.key not in names)
     return replace(file, content=text.encode(errors="surrogateescape"))
+
+
+def untracked_warnings(source: Source, files: Sequence[SourceFile]) -> list[str]:
+    """A dump or a .env file that nobody has added to .gitignore."""
+    if not source.commit.endswith("-dirty"):
+        return []
+    tracked = git.tracked(source.root)
+    # The files below a tracked symlink are its copies.
+    names = [
+        file.path for file in files if tracked.isdisjoint([file.path, *map(str, Path(file.path).parents)])
+    ]
+    if not names:
+        return []
+    return [
+        f"WARNING: the release has {plural(len(names), 'file')} that Git does not track: {listed(names)}. "
+        "Run `git add` for each, or list it in .gitignore."
+    ]
 
 
 def ignored_warnings(source: Source, files: Sequence[SourceFile]) -> list[str]:

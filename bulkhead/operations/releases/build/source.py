@@ -105,7 +105,7 @@ def source_files(source: Path, root: Path | None = None) -> list[SourceFile]:
     """Returns a release's files, sorted by path. `root`: the source's root, if `source` is a subdirectory.
     Symlinks to other parts of the source become copies."""
     files = []
-    for path in sorted(_source_paths(source)):
+    for path in sorted(source_paths(source)):
         if OPERATORS & {*path.split("/")}:
             continue
         full = source / path
@@ -140,7 +140,7 @@ def _copied(path: str, location: Path) -> list[SourceFile]:
     return [SourceFile(path, "x" if os.access(location, os.X_OK) else "f", location.read_bytes())]
 
 
-def _source_paths(source: Path) -> Iterator[str]:
+def source_paths(source: Path) -> Iterator[str]:
     names = list(_git_paths(source))
     if names:
         # Git also lists files that were deleted in the work tree.
