@@ -1,6 +1,6 @@
 """Runs a rendered load balancer with stand-ins for the application and Patroni, and loses the primary.
 
-    lost_primary.py DIRECTORY [--holds-reads | --for-good | --progress | --sites | --pooled | --stall | --pause]
+    lost_primary.py DIRECTORY [--holds-reads|--for-good|--progress|--sites|--pooled|--stall|--pause]
 
 Prints the responses' statuses as JSON. A request that reaches the application without a primary gets 500.
 With --progress, keeps the primary and prints the table `progress` at each stage of a slow request.
