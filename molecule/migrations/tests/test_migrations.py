@@ -244,7 +244,7 @@ def test_lock_holder_is_named_and_does_not_stop_the_site(site: Site, primary: st
             (hint,) = {
                 item["hint"] for item in seen["findings"] if item["code"] == "database_session_blocking"
             }
-            subprocess.run(["sh", "-c", hint], stdin=subprocess.DEVNULL, check=True)
+            subprocess.run(["sh", "-c", hint], cwd=project(), stdin=subprocess.DEVNULL, check=True)
             wait_until(lambda: not sql(primary, f"SELECT pid {sleeping}"), 10, "the hint has cancelled it")
         finally:
             sql(primary, f"SELECT pg_terminate_backend(pid) {sleeping}")
