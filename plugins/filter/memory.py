@@ -43,7 +43,7 @@ def memory_plan(limits: Limits, application: str, observed: Mapping[str, Any]) -
         )
     own = guarded(application, limits["application"]) if derived else limits["application"]
     for name, limit in ((ALL, limits["ceiling"]), (application, own)):
-        files.append(_file(UNITS / slice_of(name), "Slice", MemoryMax=f"{limit}M"))
+        files.append(_file(UNITS / slice_of(name), "Slice", MemorySwapMax="0", MemoryMax=f"{limit}M"))
 
     services = {name: guarded(name, limit) for name, limit in derived.items()}
     # Without its drop-in, a service would fall back to its old share until a later role writes its unit.

@@ -82,7 +82,8 @@ def test_socket_activated_sshd_has_the_new_settings() -> None:
     assert "Permission denied" in ssh("true", "root").stderr
 
 
-def test_pool_cannot_exceed_its_memory_limit(reader: Reader) -> None:
+def test_pool_cannot_exceed_its_memory_limit_even_with_swap(reader: Reader) -> None:
+    on_machine("fallocate --length 1G /swap && chmod 600 /swap && mkswap /swap && swapon /swap")
     unit = on_machine(
         "systemctl list-units --plain --no-legend --state=running 'shop-web@*.service'"
     ).split()[0]
@@ -90,6 +91,7 @@ def test_pool_cannot_exceed_its_memory_limit(reader: Reader) -> None:
     limit = int(on_machine(f"cat {group}/memory.max"))
     ssh(f"echo $$ >{group}/cgroup.procs; exec python3 -c 'b\"x\" * {limit}'")
     assert "CONSTRAINT_MEMCG" in on_machine("dmesg")
+    on_machine("swapoff /swap && rm /swap")
     wait_until_serving(reader)
 
 
