@@ -45,9 +45,8 @@ class StandIn(http.server.BaseHTTPRequestHandler):
     def respond(self) -> None:
         if self.path == "/readyz":
             checks.append(self.headers["X-Bulkhead-Check"])
-        if self.connection.getsockname()[0] == SECOND_MEMBER:
-            self.send_response(200 if is_replaced.is_set() else 503)
-            self.end_headers()
+        if self.connection.getsockname()[0] == SECOND_MEMBER or self.path == "/primary":
+            self.respond_as_patroni()
             return
         if self.path == "/slow":
             self.respond_slowly()
@@ -58,6 +57,14 @@ class StandIn(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Length", "0")
         self.end_headers()
 
+    def respond_as_patroni(self) -> None:
+        """The second member takes the lease as soon as the first has stalled, but is promoted later."""
+        is_second = self.connection.getsockname()[0] == SECOND_MEMBER
+        is_primary = (is_replaced if is_second else has_primary).is_set()
+        self.send_response(200 if is_primary or (is_second and is_stalled.is_set()) else 503)
+        self.end_headers()
+        self.wfile.write(json.dumps({"role": "primary" if is_primary else "replica"}).encode())
+
     def respond_slowly(self) -> None:
         stages.wait()
         stages.wait()
@@ -67,7 +74,7 @@ class StandIn(http.server.BaseHTTPRequestHandler):
         stages.wait()
         self.wfile.write(b".")
 
-    do_GET = do_POST = do_OPTIONS = respond
+    do_GET = do_POST = respond
 
 
 def serve(port: int, address: str = "127.0.0.1") -> None:

@@ -58,12 +58,9 @@ class Patroni(http.server.BaseHTTPRequestHandler):
             with contextlib.suppress(OSError):  # a check that was abandoned
                 super().handle()
 
-    def do_OPTIONS(self) -> None:
+    def do_GET(self) -> None:
         self.send_response(200 if (self.path == "/primary") == (self.member.role == "primary") else 503)
         self.end_headers()
-
-    def do_GET(self) -> None:
-        self.do_OPTIONS()
         time.sleep(0.02)  # Patroni sends the body in a packet of its own
         self.wfile.write(json.dumps(self.member.status()).encode())
 

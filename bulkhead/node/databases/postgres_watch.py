@@ -11,7 +11,7 @@ a clone's progress, whether an import is unfinished, and which members have ever
 is no primary.
 
 It also keeps retained WAL from filling the disk (wal_guard.py), and reports the queue in WAL_STATE. And it
-ends a shutdown that waits for a dead repository (_shutdown_guard.py).
+ends a shutdown that waits for a dead repository (shutdown_guard.py), and speeds up a failover (follow.py).
 """
 
 from __future__ import annotations
@@ -24,7 +24,9 @@ import os
 import re
 import ssl
 import subprocess
+import threading
 import time
+import urllib.parse
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -34,6 +36,7 @@ import psycopg2
 import yaml
 
 from bulkhead.node.database_restore.patroni_state import RESTORED_TIMELINE
+from bulkhead.node.databases import follow
 from bulkhead.node.databases.shutdown_guard import ShutdownGuard
 from bulkhead.node.databases.wal_guard import MEGABYTE, WalGuard
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode
@@ -141,6 +144,15 @@ class Patroni:
         headers = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"}
         return exchange(self.settings["restapi"]["connect_address"], self._context, path, body, headers)
 
+    def is_primary(self, member: follow.Member) -> bool:
+        """By PostgreSQL's own state. Patroni's /primary succeeds earlier, while writes would be refused."""
+        address = urllib.parse.urlsplit(member["api_url"]).netloc
+        try:
+            status = exchange(address, self._context, "/patroni", None, {})
+            return (status["role"], status["state"]) == ("primary", "running")
+        except EXPECTED:
+            return False
+
     def synchronous(self) -> Any:
         """Patroni's record of the last primary and of the standbys that vote with it, from etcd."""
         return self._read("sync")
@@ -227,6 +239,7 @@ class Watch:
         self._error = ""
         self._lock: Any = None  # a session on the primary, which closes if this program or its host dies
         self._settled_at = 0.0
+        self._following = threading.Thread()
 
     def inspect(self, patroni: Patroni) -> dict[str, Any]:
         """Returns the facts that Patroni does not report. Starts a clone if this member needs one."""
@@ -239,6 +252,7 @@ class Watch:
             return {"synchronous": patroni.synchronous()}
         if leader["name"] == patroni.name:
             return known_to_leader(cluster["members"])
+        self._follow_if_dead(patroni, leader, cluster["members"])
         if member["state"] == CLONING:
             self._settled_at = time.monotonic() + SETTLE_SECONDS
             return {}
@@ -267,6 +281,16 @@ class Watch:
             )
             facts["not_cloned"] = "own rows" if has_diverged else self._clone(patroni, leader)
         return facts
+
+    def _follow_if_dead(
+        self, patroni: Patroni, leader: dict[str, Any], members: list[dict[str, Any]]
+    ) -> None:
+        """The dead primary keeps its lease for several rounds of this program."""
+        others = [peer for peer in members if peer["name"] not in (leader["name"], patroni.name)]
+        if others and not self._following.is_alive() and not follow.is_reachable(leader):
+            arguments = (leader, others, patroni.is_primary)
+            self._following = threading.Thread(target=follow.await_successor, args=arguments, daemon=True)
+            self._following.start()
 
     def _clone(self, patroni: Patroni, leader: dict[str, Any]) -> str:
         """Has Patroni clone this member, or returns why not."""

@@ -8,15 +8,13 @@ If the candidate is the primary itself, it restarts in place.
 import contextlib
 import io
 import os
-import ssl
 import sys
 import time
-import urllib.parse
 
 import psycopg2
 import yaml
 
-from bulkhead.node.databases.postgres_watch import EXPECTED, SETTINGS, Patroni, exchange
+from bulkhead.node.databases.postgres_watch import SETTINGS, Patroni
 
 FINISH_SECONDS = 1.0  # for running transactions, such as those of tasks; all other clients wait meanwhile
 POLL_SECONDS = 0.05
@@ -37,15 +35,6 @@ def let_work_finish() -> None:
             if cursor.fetchone() == (0,):
                 return
             time.sleep(POLL_SECONDS)  # polling interval
-
-
-def is_primary(address: str, context: ssl.SSLContext) -> bool:
-    """By PostgreSQL's own state. Patroni's /primary succeeds earlier, while writes would still be refused."""
-    try:
-        member = exchange(address, context, "/patroni", None, {})
-    except EXPECTED:
-        return False
-    return (member["role"], member["state"]) == ("primary", "running")
 
 
 def request(patroni: Patroni, candidate: str) -> io.FileIO:
@@ -79,14 +68,13 @@ def restart(patroni: Patroni) -> io.BytesIO:
 
 def switch(candidate: str, seconds: float) -> str:
     patroni = Patroni(yaml.safe_load(SETTINGS.read_text()))
-    urls = {member["name"]: member["api_url"] for member in patroni.ask("/cluster")["members"]}
-    if candidate not in urls:
+    members = {member["name"]: member for member in patroni.ask("/cluster")["members"]}
+    if candidate not in members:
         return "it is no longer in the cluster"
-    context = ssl.create_default_context(cafile=patroni.settings["ctl"]["cacert"])
     let_work_finish()
     pipe = restart(patroni) if candidate == patroni.name else request(patroni, candidate)
     deadline = time.monotonic() + seconds
-    while not is_primary(urllib.parse.urlsplit(urls[candidate]).netloc, context):
+    while not patroni.is_primary(members[candidate]):
         if refusal := pipe.read():
             return refusal.decode()
         if time.monotonic() > deadline:

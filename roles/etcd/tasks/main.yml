@@ -13,3 +13,6 @@
 
 - name: Access
   ansible.builtin.import_tasks: access.yml
+
+- name: Leader
+  ansible.builtin.import_tasks: leader.yml

@@ -8,6 +8,7 @@ __etcd_quorum: "{{ (etcd_members | length) // 2 + 1 }}"
 __etcd_others: "{{ etcd_members | rejectattr('name', 'equalto', inventory_hostname) }}"
 __etcd_other_endpoints: "{{ __etcd_others | map(attribute='address') | product([':2379']) | map('join') }}"
 __etcd_program: /opt/etcd-{{ __etcd_given.digest if etcd_program else __etcd_package }}
+__etcd_leader_settings: /etc/bulkhead/etcd-leader.json
 __etcd_unit_file: /etc/systemd/system/etcd.service.d/bulkhead.conf
 
 # The members whose Patroni cannot use that program. A member with data keeps its etcd until they are upgraded.

@@ -14,23 +14,12 @@ from bulkhead.cluster.programs import Probe
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.node.databases.follow import FOLLOW
 from bulkhead.operations.skeleton.facade import Facade, Hosts
 from bulkhead.operations.tiers.load_balancers.hold import Redirect, clients_held
 from bulkhead.status.host_facts import HostFacts
 
 STATUS = "See the problem: bulkhead status"
-# Patroni repoints the other standbys to a new primary only after 2 s, and commits wait for one of them. This
-# Bash script makes the same change at once. It skips a file that Patroni has started to write.
-FOLLOW = """set -e; umask 077
-cd "$(sed -n 's/^  data_dir: //p' /etc/patroni/config.yml)"
-change() {
-    text=$(<"$1")
-    case $text in *"$2"*) printf '%s\\n' "${text/"$2"/"$3"}" >"$1.new" && mv "$1.new" "$1" ;; esac
-}
-change ~postgres/.pgpass.patroni "$1:" "$2:"
-change postgresql.conf " host=$1 " " host=$2 "
-kill -HUP "$(head -n 1 postmaster.pid)"
-"""
 FOLLOW_SECONDS = 2.0
 # Patroni starts PostgreSQL as a standby, and promotes it once it has the lease.
 RESTART_PATRONI = f"""\

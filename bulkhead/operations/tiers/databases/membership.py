@@ -51,7 +51,7 @@ class DatabaseMembership(Membership):
     # The watchdog stops first, because it would react to Patroni stopping.
     more_units = (
         *("postgres-backup*", "bulkhead-marker.*", "bulkhead-restore-weekly.*"),
-        *("postgres-watch.service", "pgbouncer.service"),
+        *("postgres-watch.service", "etcd-leader.service", "pgbouncer.service"),
     )
     forget_command = stored.DELETE_ETCD  # keeps PostgreSQL's data
     keys = ("postgres_backup_key",)

@@ -21,7 +21,7 @@ haproxy_file_urls: >-
   {{ ['static', 'media'] | map('extract', application | described) | select | map(attribute='url') | select | list }}
 haproxy_postgres_servers: "{{ groups[databases_group] | default([]) | node_servers(hostvars) }}"
 haproxy_failover_holds_reads: "{{ (application | described).hold_reads }}"
-haproxy_uses_cache: "{{ (application | described).cache is true }}"
+haproxy_uses_cache: "{{ (application | described).cache is not false }}"
 haproxy_health_check_paths: "{{ (application | described).health.values() | select | unique }}"
 haproxy_pgbouncer_port: "{{ 6432 if all_applications | selectattr('pooling') | list else 0 }}"
 haproxy_rabbitmq_servers: "{{ groups[brokers_group] | default([]) | node_servers(hostvars) }}"
