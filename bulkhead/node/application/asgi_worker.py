@@ -24,7 +24,7 @@ from gunicorn.asgi.protocol import ASGIProtocol
 from gunicorn.asgi.websocket import WebSocketDisconnected
 from gunicorn.workers.gasgi import ASGIWorker
 
-from bulkhead.node.application import error_log, task_signals
+from bulkhead.node.application import error_log, health, task_signals
 from bulkhead.node.application.release_gate import POLL_SECONDS, Gate, divide, require_hooks, retire
 
 Message = MutableMapping[str, Any]
@@ -107,6 +107,19 @@ def naming_release(send: Send) -> Send:
     return named
 
 
+def with_cookies(cookies: health.Cookies, scope: Message, send: Send) -> Send:
+    async def noted(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            headers = message["headers"] = list(message.get("headers", ()))  # it may be an iterator
+            decoded = ((name.decode("latin-1"), value.decode("latin-1")) for name, value in headers)
+            cookies.update(message["status"], decoded)
+        await send(message)
+
+    if cookies.header:
+        scope["headers"].append((b"cookie", cookies.header.encode("latin-1")))
+    return noted
+
+
 class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is installed only in releases
     """A connection from the request queue, with one request or websocket."""
 
@@ -144,6 +157,8 @@ class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is installed o
         ]
         if PROBE_HEADER in headers:
             send = naming_release(send)
+        elif CHECK_HEADER in headers:
+            send = with_cookies(self.worker.check_cookies, scope, send)
         seconds = float(headers[STAYS_HEADER]) if STAYS_HEADER in headers else None
         if seconds is not None or scope["type"] == "websocket":
             self.worker.free_place(self)
@@ -200,6 +215,7 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         self.gate = Gate(self.log)
         self.next_poll: asyncio.TimerHandle | None = None
         self.accepting = False
+        self.check_cookies = health.Cookies()
         self.connections: set[Connection] = set()
         self.requests: set[Connection] = set()  # new connections, and requests from the queue
         self.slots = Slots(self.worker_connections - 1)  # the other one is for health checks

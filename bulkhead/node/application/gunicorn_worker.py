@@ -15,10 +15,11 @@ from typing import Any
 
 from gunicorn.workers.gthread import ThreadWorker
 
-from bulkhead.node.application import error_log, task_signals
+from bulkhead.node.application import error_log, health, task_signals
 from bulkhead.node.application.release_gate import POLL_SECONDS, Gate, divide, require_hooks, retire
 
 CONNECTION_HEADER = "X-BULKHEAD-CONNECTION"
+CHECK_VARIABLE = "HTTP_X_BULKHEAD_CHECK"
 PROBE_VARIABLE = "HTTP_X_BULKHEAD_PROBE"  # from a deploy (probes/pinned.py)
 
 require_hooks(ThreadWorker, "set_accept_enabled", "wait_for_and_dispatch_events", "accept", "notify")
@@ -42,6 +43,16 @@ def naming_release(start_response: Any) -> Any:
     return start
 
 
+def with_cookies(cookies: health.Cookies, environ: dict[str, Any], start_response: Any) -> Any:
+    def start(status: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Any:
+        cookies.update(int(status[:3]), headers)
+        return start_response(status, headers, exc_info)
+
+    if cookies.header:
+        environ["HTTP_COOKIE"] = cookies.header
+    return start
+
+
 @dataclass
 class Request:
     name: str  # method and path
@@ -59,6 +70,7 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
 
     def run(self) -> None:
         self.requests: dict[Any, Request] = {}  # by socket
+        self.check_cookies = health.Cookies()
         self.application, self.wsgi = self.wsgi, self.call
         self.private, self.shared = divide(self.sockets)
         self.sockets, self.gate = self.private, Gate(self.log)
@@ -70,6 +82,8 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
         request = self.requests[environ["gunicorn.socket"]]
         if environ.pop(PROBE_VARIABLE, None):
             start_response = naming_release(start_response)
+        elif CHECK_VARIABLE in environ:
+            start_response = with_cookies(self.check_cookies, environ, start_response)
         try:
             body = self.application(environ, start_response)
         except Exception as error:

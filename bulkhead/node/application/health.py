@@ -7,10 +7,29 @@ returns for an unknown host name.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from urllib.parse import urlsplit
 
 # HAProxy's checks use the same rules (templates/haproxy/pools.cfg.j2).
 ANY_PAGE = "/"
+MAX_COOKIE_BYTES = 8000
+
+
+class Cookies:
+    """Those of a client that repeats a check. Without them, each check could create a session."""
+
+    def __init__(self) -> None:
+        self._pairs: dict[str, str] = {}
+
+    @property
+    def header(self) -> str:
+        return "; ".join(self._pairs.values())
+
+    def update(self, status: int, headers: Iterable[tuple[str, str]]) -> None:
+        """Starts afresh after an error, which an old session may have caused."""
+        pairs = (value.partition(";")[0].strip() for name, value in headers if name.lower() == "set-cookie")
+        kept = self._pairs | {pair.partition("=")[0]: pair for pair in pairs}
+        self._pairs = kept if status < 500 and sum(map(len, kept.values())) < MAX_COOKIE_BYTES else {}
 
 
 def host_header(name: str) -> str:

@@ -104,6 +104,14 @@ def test_flips_back_and_forth_lose_no_request(pool: Pool) -> None:
     assert {"old", "new"} <= set(served)
 
 
+def test_health_checks_keep_their_session_to_themselves(pool: Pool) -> None:
+    pool.start("old")
+    pool.switch("old")
+    cookies = [pool.ask("/session", headers={"X-Bulkhead-Check": "1"})[2] for _ in range(3)]
+    assert cookies == ["", "csrf=1; session=2", "csrf=1; session=2"]
+    assert pool.ask("/session")[2] == ""
+
+
 def test_the_old_release_serves_until_its_successor_accepts(pool: Pool) -> None:
     pool.start("old")
     pool.switch("old")

@@ -129,6 +129,10 @@ def application(environ, start_response):
         status, body, *headers = "200 OK", [b"saved\n"]
     elif environ["PATH_INFO"] == "/upload":
         status, body, *headers = "200 OK", [str(len(read_as_django_does(environ))).encode()]
+    elif environ["PATH_INFO"] == "/session":
+        cookies = [("Set-Cookie", "csrf=1; Secure"), ("Set-Cookie", "session=2; Path=/")]
+        sent = environ.get("HTTP_COOKIE", "")
+        status, body, *headers = "200 OK", [sent.encode()], *cookies[: 1 if sent else 2]
     elif environ["PATH_INFO"] == "/who":
         names = ("REMOTE_ADDR", "SERVER_PORT", "wsgi.url_scheme", "HTTP_X_FORWARDED_FOR")
         status, body, *headers = "200 OK", [" ".join(environ.get(name, "-") for name in names).encode()]

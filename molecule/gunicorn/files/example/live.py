@@ -101,7 +101,15 @@ async def upload(_scope, receive, send):
             return await answer(send, str(size))
 
 
+async def session(scope, _receive, send):
+    cookies = [(b"set-cookie", b"csrf=1; Secure"), (b"set-cookie", b"session=2; Path=/")]
+    sent = dict(scope["headers"]).get(b"cookie", b"")
+    await send({"type": "http.response.start", "status": 200, "headers": cookies[: 1 if sent else 2]})
+    await send({"type": "http.response.body", "body": sent})
+
+
 PATHS = {
+    "/session": session,
     "/readyz": readyz,
     "/who": who,
     "/slow": slow,
