@@ -221,8 +221,8 @@ class Project:
 
     def manage(self, *arguments: str) -> str:
         """As `app.run python manage.py ...`."""
-        variables = schema.command_environment(self.node, self.current)
-        return self.run(self.current, "manage.py", *arguments, **variables)
+        path = application.hooked(application.as_application(self.node, self.current)["env"])["PYTHONPATH"]
+        return self.run(self.current, "manage.py", *arguments, PYTHONPATH=path)
 
     def failures(self, *releases: str) -> list[str]:
         """What fails while these releases serve side by side."""

@@ -157,14 +157,9 @@ def clean_up(
     return list(answer["lines"]) if answer else []
 
 
-def command_environment(node: ApplicationHost, release: str) -> dict[str, str]:
-    """The variables with which `manage.py migrate` by hand works with whatever is pending."""
-    return {"PYTHONPATH": application.hooked(application.as_application(node, release)["env"])["PYTHONPATH"]}
-
-
 def may_migrate(command: Sequence[str]) -> bool:
     text = re.sub(r"^(\S*/)?(ba)?sh -\w*c ", "", " ".join(command))
-    return not all(NO_MIGRATION.fullmatch(part.strip()) for part in re.split(r"[;&|\n]+", text))
+    return not all(NO_MIGRATION.fullmatch(part.strip()) for part in re.split(r"(?<!>)[;&|\n]+", text))
 
 
 def _shapes(node: ApplicationHost, release: str, entry: str, others: Sequence[str]) -> dict[str, Any]:

@@ -315,6 +315,8 @@ def _leave(node: ApplicationHost) -> None:
     """For a host that has no release, or must catch up first."""
     marks.leave_service(node)
     instances.stop_others(node, node.services, None)
+    if (record := rollout.load(node)) and record.before:  # as in _close, a first release keeps them
+        settings.discard(node, record.release)
     _close(node)
 
 

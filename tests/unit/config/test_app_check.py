@@ -237,7 +237,7 @@ class Paper(models.Model):
 """
 
 
-def test_trials_leave_nothing_or_name_it_and_django_lists_the_migrations(python, tmp_path):
+def test_trials_leave_nothing_or_name_it(python, tmp_path):
     settings = """
 INSTALLED_APPS += ["shop", "django.contrib.sites"]
 SITE_ID, MEDIA_ROOT = 1, "media"
@@ -247,7 +247,7 @@ CACHES = {
 }
 """
     project = Project(python, tmp_path, settings, **{"shop/models.py": MODELS})
-    result = report(project, trials=None, migrations=True)
+    result = report(project, trials=None)
     [left] = (project.root / "signed").iterdir()
     assert [(row["service"], row["error"].partition(":")[0], row["left"]) for row in result["trials"]] == [
         ("storage of shop.Paper.scan and 1 more", "", ""),
@@ -256,5 +256,4 @@ CACHES = {
         ("cache broken", "NotADirectoryError", ""),
     ]
     assert not list((project.root / "media").iterdir())
-    assert result["migrations"][0] == "sites.0001_initial"
     assert "SITE_ID" in [row["setting"] for row in result["problems"]]

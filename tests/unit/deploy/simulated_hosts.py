@@ -24,12 +24,12 @@ from bulkhead.errors import Error, UnreachableError
 from bulkhead.node.application.service_environment import digests
 from bulkhead.node.release.commands import parsed
 from bulkhead.node.schema.plan import LIVE, PAUSE, READY, SchemaPlan
-from bulkhead.operations.tiers.load_balancers.site_hold import SiteHold
 from bulkhead.operations.commands.deploy import certificates, examine, migrate, run, settings, target
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.releases.manifest import PROGRAM, Manifest, Release
 from bulkhead.operations.tiers.app_servers import drain
 from bulkhead.operations.tiers.application import cluster, facts, live_settings
+from bulkhead.operations.tiers.load_balancers.site_hold import SiteHold
 
 FIX = "c" * 12
 THREE = ("host1", "host2", "host3")
@@ -289,7 +289,7 @@ class Cluster:
             (run, "Judge", lambda *arguments, **_: Judge(self, arguments[4].target.id)),
             (run, "wait_counted", lambda _: None),
             (settings, "_require", lambda *_: None),  # slow, and test_deploy_plan.py covers it
-            (certificates, "renew", lambda *_: None),
+            (certificates, "renew", lambda *_: True),
             (live_settings, "require_accepted", lambda *_: None),
             (ledger, "write", lambda *args, **fields: self._is_killed or write(*args, **fields)),
         ):

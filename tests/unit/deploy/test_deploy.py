@@ -182,7 +182,7 @@ def test_rejected_canary_rolls_back_requests_first_and_starts_nothing(cluster):
     assert cluster.steps()[-5:] == ["verdict host1", "host1 revert pools", *on("revert")]
     assert cluster.runs_only(OLD)
     assert error.message.endswith("No request failed.")
-    assert cluster.calls.count("host1 analyse") == 2  # the second for the old release
+    assert cluster.calls.count("host1 analyse") == 1  # without a migration, the old release still fits
     assert not cluster.status_hint()
 
 

@@ -67,12 +67,11 @@ def test_requests_wait_only_for_the_stop_the_migration_and_the_switch(cluster):
     ]
 
 
-def test_restore_point_is_printed_only_for_the_database_of_the_cluster(new_cluster):
-    for databases in (THREE, ()):
-        cluster = new_cluster()
-        cluster.inventory.groups["databases"] = databases
-        cluster.succeeds("deploy")
-        assert ("db.restore --to 2027-01-05T10:00:00Z" in "".join(cluster.output)) == bool(databases)
+@pytest.mark.parametrize("is_outside", [False, True])
+def test_restore_point_is_printed_only_for_the_database_of_the_cluster(cluster, monkeypatch, is_outside):
+    monkeypatch.setattr("bulkhead.operations.commands.deploy.prepare._has_own_database", lambda _: is_outside)
+    cluster.succeeds("deploy")
+    assert ("db.restore --to 2027-01-05T10:00:00Z" in "".join(cluster.output)) != is_outside
 
 
 def test_separate_workers_pause_too_whatever_the_waves(new_cluster):

@@ -116,10 +116,9 @@ def test_invalid_deadline_is_reported_before_any_change(name: str) -> None:
         DeployCluster(invalid, None, None, invalid.checked_application())
 
 
-def test_migration_timeout_comes_from_the_inventory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("bulkhead.operations.tiers.application.cluster.call", lambda *call: call[3])
+def test_migration_timeout_comes_from_the_inventory() -> None:
     slow = inventory(application=APPLICATION, release_migrate_deadline_seconds=7200)
-    assert DeployCluster(slow, None, None, slow.checked_application()).migrate("app1", NEW) > 7200
+    assert DeployCluster(slow, None, None, slow.checked_application()).schema.seconds["app1"] > 7200
 
 
 # --- refusals -----------------------------------------------------------------------------------------------

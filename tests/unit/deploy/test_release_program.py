@@ -26,6 +26,7 @@ from bulkhead.node.release import (
     journal,
     reload,
     remove,
+    schema,
     services,
 )
 from bulkhead.node.release import (
@@ -339,13 +340,17 @@ def migrating(node: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any
         signal.signal(number, handler)
 
 
+def migrate(node: Any) -> None:
+    schema.migrate(node, CURRENT, "shop:app", running=[], migrates=True, paused=False, accept_loss=False)
+
+
 def test_migration_output_is_passed_through(migrating: Any, capsys: pytest.CaptureFixture[str]) -> None:
     migrating.migrate = ["sh", "-c", "echo Applying 1; echo careful >&2"]
-    application.migrate(migrating, CURRENT)
+    migrate(migrating)
     assert capsys.readouterr() == ("Applying 1\n", "careful\n")
     migrating.migrate = ["sh", "-c", "echo no such column >&2; exit 3"]
     with pytest.raises(Refusal, match="exited with 3, see above"):
-        application.migrate(migrating, CURRENT)
+        migrate(migrating)
     assert "no such column" in capsys.readouterr().err
 
 
@@ -367,7 +372,7 @@ def test_migration_survives_a_lost_controller(
             "pathlib.Path('done').touch()",
         ]
         migrating.migrate_deadline_seconds = 60
-        application.migrate(migrating, CURRENT)
+        migrate(migrating)
         monkeypatch.undo()
         os.dup2(os.open(os.devnull, os.O_WRONLY), gone.fileno())
     assert (tmp_path / "done").exists()
@@ -376,7 +381,7 @@ def test_migration_survives_a_lost_controller(
 def test_migration_is_stopped_at_its_deadline(migrating: Any) -> None:
     migrating.migrate = ["sleep", "60"]
     with pytest.raises(Refusal, match="took over 1 s and was stopped"):
-        application.migrate(migrating, CURRENT)
+        migrate(migrating)
 
 
 def test_ssh_service_keeps_running_during_a_worker_drain(node: Any, systemd: Systemd) -> None:
@@ -421,7 +426,11 @@ def test_command_reaches_the_application_with_its_options(monkeypatch, action, o
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     for name in ("host", "settings"):
         monkeypatch.setattr(commands, name, MagicMock())
-    monkeypatch.setattr(commands, action, lambda *arguments: commands_run.append(arguments[-1]) or 0)
+    monkeypatch.setattr(
+        commands,
+        action,
+        lambda *arguments: commands_run.extend(a for a in arguments if isinstance(a, list)) or 0,
+    )
     assert commands.run_action(commands.parsed([action, *operands, "python", "-V"]), action) == 0
     assert commands_run == [["python", "-V"]]
 
