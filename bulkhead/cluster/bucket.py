@@ -66,7 +66,7 @@ def verify_backup_bucket(
     try:
         client.delete_object(**probe, VersionId=version)
     except (BotoCoreError, ClientError):
-        return version != "null"
+        return bool(version != "null")
     return False
 
 

@@ -168,7 +168,7 @@ def _rebuilt(inventory: Inventory, held: Values) -> Values:
         names = own.application.get("secrets") or ()
         wanted[parent] = {name: held[prefix + name] for name in names if prefix + name in held}
         wanted |= _bucket_keys(own, "uploads_s3", held, prefix)
-        lost += [f"{parent}.{name}" for name in names if name not in wanted[parent]]
+        lost += [f"{parent}.{name}" for name in names if prefix + name not in held]
         lost += [own.footprint.identifier(site.LOGIN_VARIABLE)] if own.variables.get("site_login") else []
     for name, value in wanted.items():
         values |= _assigned(name, inventory.variables.get(name), value)

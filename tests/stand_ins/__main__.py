@@ -3,6 +3,7 @@
 import sys
 from contextlib import nullcontext
 from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 from bulkhead.errors import Error
 from bulkhead.operations.commands.converge import run as converge
@@ -12,13 +13,16 @@ from tests.stand_ins.hosts import FILES, HOSTS, StandInConnections
 
 def operation(inventory, name, **_):
     unlocked = lambda *_, **__: nullcontext()  # noqa: E731 - for two methods
-    return SimpleNamespace(inventory=inventory, name=name, say=print, locked=unlocked, record=unlocked)
+    return SimpleNamespace(
+        inventory=inventory, name=name, command=name, say=print, locked=unlocked, record=unlocked
+    )
 
 
 playbooks.PLAYBOOKS = converge.PLAYBOOKS = FILES
 converge.Operation = operation
 converge.Connections = StandInConnections
 converge.load = lambda: SimpleNamespace(everyone={name: SimpleNamespace(name=name) for name in HOSTS})
+converge.Checkout = MagicMock()
 converge.check_files = lambda **_: None
 converge.cluster_variables = lambda *_: {}
 converge.consent.questions = lambda *_: []

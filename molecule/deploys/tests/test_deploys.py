@@ -15,7 +15,7 @@ import pytest
 
 from bulkhead.config import inventory
 from bulkhead.config.places import project
-from bulkhead.errors import FailedError, RolledBackError
+from bulkhead.errors import FailedError, RefusedError, RolledBackError
 from bulkhead.node.release.rollout import LEASE_SECONDS
 from tests.lab_operator import RECOVERY_SECONDS, STATE, bulkhead, container, healthy_status, on, run, status
 from tests.load import Load
@@ -117,6 +117,20 @@ def test_deploy_setting_and_rollback_fail_no_request(site: Site, load: Load) -> 
     assert served(site) == editions
     assert releases(*HOSTS) == before
     healthy_status()
+
+
+def test_stale_checkout_cannot_undo_a_setting(site: Site) -> None:
+    description, own_changes = STATE / "inventory/group_vars/all/application.yml", STATE / "releases/applied"
+    older = {file: file.read_text() for file in (description, own_changes)}
+    bulkhead("settings.set", "BANNER=from another checkout", "--yes", "--bake", "0")
+    for file, text in older.items():
+        file.write_text(text)
+    change_one_line()
+    for command in ("deploy", "converge", "settings.apply"):
+        assert description.name in bulkhead(command, "--yes", exit_code=RefusedError.exit_code)
+    assert served(site, "/banner", "banner") == {"from another checkout"}
+    bulkhead("deploy", "--yes", "--bake", "0", "--overwrite")
+    assert served(site, "/banner", "banner") != {"from another checkout"}
 
 
 @pytest.mark.parametrize("flaw", FLAWS)

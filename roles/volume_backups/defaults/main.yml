@@ -5,8 +5,8 @@ volume_backups_volumes: []
 # A filer reads its own disks as root. On other hosts, root may have no access to a volume, so this user reads it.
 volume_backups_user: ""
 
-# For volumes without uploads, which are backed up hourly. An hour after the databases' backup: a restored database needs
-# every file that existed at its time, and a later backup has them.
+# For volumes without uploads, which are backed up hourly. An hour after the databases' backup: a restored database
+# needs every file that existed at its time, and a later backup has them.
 volume_backups_hour: 3
 
 # The same retention as for database backups. 0: 35 days, and down to 7 while a backup host is short of space.

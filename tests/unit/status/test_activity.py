@@ -9,7 +9,7 @@ from dataclasses import asdict, replace
 
 import pytest
 from cluster_fakes import facts, inventory, parts_of
-from finding_checks import finding, notices
+from finding_checks import finding
 
 from bulkhead.node.databases import activity
 from bulkhead.status.facts import parse_node
@@ -154,7 +154,7 @@ def test_blocker_is_a_problem():
 
 def test_pending_cleanup_is_a_notice():
     report = report_of(pending=[replace(ITEM, description="orders.note\x1b[2J")])
-    assert [(notice.code, notice.hint) for notice in notices(report)] == [
+    assert [(notice.code, notice.hint) for notice in report.notices] == [
         ("database_cleanup_pending", "bulkhead db.cleanup")
     ]
     assert (report.exit_code, report.data()["pending_cleanup"][0]["migration"]) == (HEALTHY, "shop.0002")
