@@ -28,7 +28,8 @@ FAILING_REQUESTS = 25  # through each public address
 # For those without one, tests/policy/test_alerts.py checks that Bulkhead writes a metric of that name.
 _SCENARIOS = {
     # These exist only at times.
-    r'ALERTS|unit_failed|patch_|bulkhead_operation_(running|step|interrupted|end)|release=""': None,
+    r'ALERTS|unit_failed|patch_|bulkhead_operation_(running|step|interrupted|end|target)|release=""': None,
+    "down_timestamp|front_page_|bulkhead_tasks_total": None,
     r"cloud_address|load_balancer_certificate_days\{": None,  # no lab has them and a monitor
     "bulkhead_acme_": "three_hosts",
     "bulkhead_disk_": "unattended",

@@ -22,6 +22,7 @@ class Prometheus:
     failing_rules: bool
     failing_receivers: frozenset[str]  # the last attempt of this monitor's Alertmanager failed
     recent_failures: frozenset[str] = frozenset()  # the receivers with a failure in the last 3 min
+    alerts: frozenset[tuple[str, str]] = frozenset()  # name and additional application, of a few alerts
 
 
 @dataclass(frozen=True)
@@ -44,6 +45,9 @@ def parse_prometheus(report: Mapping[str, Any]) -> Prometheus:
         failing_rules=bool(report["failing_rules"]),
         failing_receivers=frozenset(labels["receiver_name"] for labels in report["failing_receivers"]),
         recent_failures=frozenset(labels["receiver_name"] for labels in report.get("recent_failures", ())),
+        alerts=frozenset(
+            (labels["alertname"], labels.get("application", "")) for labels in report.get("alerts", ())
+        ),
     )
 
 

@@ -281,7 +281,7 @@ _RECORDS = (
         prefix="worker",
         memory=_APPLICATION_MEMORY,
         runs_application=True,
-        facts=("release",),
+        facts=("release", "task_runs"),
         ports=(_CATCH_UP_PORT,),
     ),
     Tier(

@@ -52,7 +52,7 @@ EVERYWHERE = ("units", "disks", "certificates", "version", "fence")
 
 # An additional application has these of its own, besides its logins.
 OF_APPLICATION = {
-    *("units", "release", "busy", "cache", "maintenance_mode", "operations", "activity"),
+    *("units", "release", "busy", "cache", "maintenance_mode", "operations", "activity", "task_runs"),
     *TIERS["brokers"].facts,
     *(tier.login for tier in TIERS.values()),
 }
@@ -63,6 +63,7 @@ _APPLICATION_FIELDS = (
     "maintenance_mode",
     "operations",
     "activity",
+    "task_runs",
     "broker",
     "critical",
     "metrics",

@@ -192,6 +192,7 @@ class HostFacts:
     uploads_journal: bool | None = None  # collected only where the inventory enables it
     filer_pair: FilerState | None = None
     activity: Activity | None = None
+    task_runs: tuple[tuple[float, str, str, bool], ...] = ()  # time, task, release, and whether it failed
 
     @property
     def outdated(self) -> bool:

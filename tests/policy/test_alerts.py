@@ -48,7 +48,7 @@ NO_ALERT = {
     ),
 }
 # Rules of Alertmanager, not problems.
-WITHOUT_CODE = ("Heartbeat", "OperationRunning", "HostRecentlyDown")
+WITHOUT_CODE = ("Heartbeat", "OperationRunning", "HostRecentlyDown", "HostUnderMaintenance")
 
 
 def test_every_finding_has_an_alert_or_a_reason() -> None:
@@ -75,17 +75,16 @@ def test_severity_is_that_of_the_worst_finding() -> None:
         if alert.name == "HostDown":  # `status` sees that users are still served, but somebody must act
             assert alert.labels["severity"] == CRITICAL
             continue
-        # Pending updates are only a notice until they are overdue.
-        severity = WARNING if alert.name == "PatchDue" else Code[alert.labels["code"]].severity
+        # Pending updates are only a notice until they are overdue, and so is an outage that is over.
+        is_notice = alert.name in ("PatchDue", "ClusterWasDown")
+        severity = WARNING if is_notice else Code[alert.labels["code"]].severity
         assert alert.labels["severity"] == severity, alert.name
         is_outage = any(Code[code].severity == CRITICAL for code in alert.codes)
         assert alert.labels["severity"] == (CRITICAL if is_outage else WARNING), alert.name
 
 
 def test_outages_are_never_suppressed() -> None:
-    """HostDown is no outage, and `patch` drains a host and installs its updates before it reboots it."""
     suppressed = [alert for alert in alerts().values() if "operations" in alert.labels]
-    suppressed.remove(alerts()["HostDown"])
     assert {(alert.labels["operations"], alert.labels["severity"]) for alert in suppressed} == {
         ("suppress", WARNING)
     }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from simulated_cluster import DAY, GIGABYTE, Series, between, dead, now, per_second
+from simulated_cluster import DAY, GIGABYTE, HOSTS, Series, between, dead, now, per_second
 from simulated_cluster import series as s
 
 
@@ -61,6 +61,22 @@ def lock(value: object, operation: str = "deploy", step: object = now) -> list[S
     return [
         s("bulkhead_operation_running", value, operation=operation, host="db1"),
         s("bulkhead_operation_step_timestamp_seconds", step, operation=operation, host="db1"),
+    ]
+
+
+def booted(**times: tuple[int, int]) -> list[Series]:
+    """When each host went down, and when it booted."""
+    return [
+        s(f"bulkhead_{name}_timestamp_seconds", at, host=host)
+        for host in HOSTS
+        for name, at in zip(("down", "boot"), times.get(host, (-100, -20)), strict=True)
+    ]
+
+
+def tasks(failed: object, succeeded: object) -> list[Series]:
+    counts = {"failed": failed, "succeeded": succeeded}
+    return [
+        s("bulkhead_tasks_total", n, task="mail", outcome=name, host="app1") for name, n in counts.items()
     ]
 
 
@@ -125,6 +141,30 @@ CASES = {
         seconds=300,
         step=15,
     ),
+    "errors that a dead host does not resolve": fires(
+        "PoolErrors HostDown HostRecentlyDown",
+        *(s("up", between(150, 900, 0, 1), host="app2"), s(FAILED, per_second(5))),
+        seconds=210,
+        step=15,
+    ),
+    "host that patch reboots": fires(
+        "HostUnderMaintenance", s("bulkhead_operation_target", 1, target="app2", host="db1")
+    ),
+    "all hosts were down": fires("ClusterWasDown", *booted(), seconds=120),
+    "rolling reboot": quiet(*booted(db1=(-300, -200))),
+    "front page lost": fires(
+        "FrontPageMissing", s("bulkhead_front_page_found", between(0, 60, 1, 0), host="app1"), seconds=240
+    ),
+    "never a front page": quiet(s("bulkhead_front_page_found", 0, host="app1")),
+    "front page removed on purpose": quiet(
+        s("bulkhead_front_page_found", lambda t: 1 if t < 60 else None if t < 180 else 0, host="app1"),
+        s("bulkhead_front_page_waived", between(60, 180, 1, None), host="app1"),
+    ),
+    "task that starts to fail": fires(
+        "TaskFailing", *tasks(lambda t: max(t - 120, 0), lambda t: min(t, 120)), seconds=360
+    ),
+    "rare task that fails": fires("TaskFailing", *tasks(lambda t: t // 600, 0), seconds=3600, step=300),
+    "task that sometimes fails": quiet(*tasks(per_second(0.1), per_second(1))),
     "near the reserve": fires(
         "DiskBudgetLow",
         s("bulkhead_disk_room_bytes", GIGABYTE, host="db1"),

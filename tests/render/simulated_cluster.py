@@ -11,6 +11,7 @@ Value = float | Callable[[int], float | None] | None
 DAY = 86400
 GIGABYTE = 10**9
 BALANCERS, SERVERS, DATABASES = ("lb1", "lb2"), ("app1", "app2"), ("db1", "db2", "db3")
+HOSTS = (*BALANCERS, *SERVERS, *DATABASES)
 
 
 @dataclass(frozen=True)
@@ -46,7 +47,7 @@ def dead(host: str) -> list[Series]:
 
 def healthy() -> Iterator[Series]:
     """db1 is the primary of PostgreSQL and of the cache. Application servers are also workers."""
-    for host in (*BALANCERS, *SERVERS, *DATABASES):
+    for host in HOSTS:
         yield series("up", 1, host=host, job="node")
         yield series("bulkhead_metrics_timestamp_seconds", now, host=host)
     for host in BALANCERS:

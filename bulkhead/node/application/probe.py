@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import json
 import pathlib
+from collections import Counter
 from typing import Any
 
 from bulkhead.node import launch
+from bulkhead.node.application import error_log
 from bulkhead.node.instance import SUFFIX
+from bulkhead.node.probes import outcomes
 from bulkhead.node.probes.busy import busy as busy
 from bulkhead.node.probing import Settings, output
 
 RELEASE_PROGRAM = "/usr/local/lib/bulkhead/release"
+FAILED_RUNS = 5  # in a row, for a task to count as failing
+READ_RUNS, READ_SECONDS = 2000, 0.5
 
 
 def volume_backups(_settings: Settings) -> dict[str, Any] | None:
@@ -33,3 +38,15 @@ def release(settings: Settings) -> Any:
     from bulkhead.node.release.listing import listing
 
     return json.loads(json.dumps(listing(host.load()), sort_keys=True))
+
+
+def task_runs(settings: Settings) -> list[list[Any]]:
+    """The last few runs of each task within an hour: time, task, release, and whether it failed."""
+    identifier = error_log.OUTCOMES + settings.get("suffix", "")
+    counts: Counter[str] = Counter()
+    runs = []
+    for line in outcomes.collect(identifier, ["--reverse", "--since=-1h"], READ_RUNS, READ_SECONDS)["lines"]:
+        counts[line[1]] += 1
+        if counts[line[1]] <= FAILED_RUNS:
+            runs.append(line[:4])
+    return runs

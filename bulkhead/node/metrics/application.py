@@ -29,6 +29,7 @@ RUNNING = "active/running"
 # Status messages to systemd (docs/workers.md).
 HOLDS_LEASE, NO_BROKER = "holds the lease", "no broker"
 ENDPOINT_SECONDS = 5
+COOKIES = health.Cookies()
 
 
 def pools(settings: Mapping[str, Mapping[str, Any]]) -> Iterator[Sample]:
@@ -94,9 +95,14 @@ def endpoints(settings: Settings) -> Iterator[Sample]:
     )
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # an operator's CA may lack extensions that it requires
 
+    serving: dict[str, int | None] = {}  # the status, by address
+
     def check(endpoint: Mapping[str, str]) -> list[Sample]:
         started = time.monotonic()
-        is_up = _responds(endpoint["address"], context, settings)
+        status = _status(endpoint["address"], settings["path"] or health.ANY_PAGE, context, settings)
+        is_up = status is not None and health.is_good(status, stated=bool(settings["path"]))
+        if is_up:
+            serving[endpoint["address"]] = status
         return [
             gauge("endpoint_up", is_up, name=endpoint["name"]),
             gauge("endpoint_response_seconds", round(time.monotonic() - started, 4), name=endpoint["name"]),
@@ -114,6 +120,13 @@ def endpoints(settings: Settings) -> Iterator[Sample]:
     if results:
         is_up, seconds = min(results, key=lambda samples: (-samples[0].value, samples[1].value))
         yield from (gauge(sample.name, sample.value, name="public") for sample in (is_up, seconds))
+    if settings.get("waives_page"):
+        yield gauge("front_page_waived", 1)
+    elif serving:
+        address, status = serving.popitem()
+        status = _status(address, health.ANY_PAGE, context, settings) if settings["path"] else status
+        if status and (status < 400 or status == 404):
+            yield gauge("front_page_found", status < 400)
 
 
 def _is_in_dns(name: str, endpoint: Mapping[str, str]) -> bool:
@@ -121,19 +134,20 @@ def _is_in_dns(name: str, endpoint: Mapping[str, str]) -> bool:
     return endpoint["name"] in published if published else may_resolve_to(name, endpoint["address"])
 
 
-def _responds(address: str, context: ssl.SSLContext, settings: Settings) -> bool:
+def _status(address: str, path: str, context: ssl.SSLContext, settings: Settings) -> int | None:
     name = settings["public_name"] or address
     headers = {"Host": health.host_header(name), "User-Agent": "bulkhead-metrics"}
-    headers |= settings.get("headers", {})
+    headers |= settings.get("headers", {}) | ({"Cookie": COOKIES.header} if COOKIES.header else {})
     connection = http.client.HTTPConnection(name)
     try:
         with socket.create_connection((address, settings["port"]), ENDPOINT_SECONDS) as plain:
             connection.sock = context.wrap_socket(plain, server_hostname=name)
-        connection.request("GET", settings["path"] or health.ANY_PAGE, headers=headers)
+        connection.request("GET", path, headers=headers)
         response = connection.getresponse()
         response.read(1 << 20)  # HAProxy would log an aborted request
-        return health.is_good(response.status, stated=bool(settings["path"]))
+        COOKIES.update(response.status, response.getheaders())
+        return response.status
     except (OSError, http.client.HTTPException):
-        return False
+        return None
     finally:
         connection.close()

@@ -17,7 +17,7 @@ from typing import Any
 
 from bulkhead.node.files import replace
 from bulkhead.node.instance import SUFFIX
-from bulkhead.node.metrics import application, backups, hosts, operations, queues, volumes
+from bulkhead.node.metrics import application, backups, hosts, operations, outage, queues, volumes
 from bulkhead.node.metrics.gauges import Sample, gauge, render
 from bulkhead.node.probing import LIMIT
 
@@ -34,6 +34,7 @@ def available() -> dict[str, tuple[Collect, int]]:
     """Every collector, and the seconds between its runs."""
     return {
         "units": (hosts.units, 30),
+        "boots": (outage.boots, 15),
         "certificates": (hosts.certificates, 60),
         "updates": (hosts.updates, 300),
         "acme": (hosts.acme, 60),

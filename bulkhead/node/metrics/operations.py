@@ -18,6 +18,8 @@ from bulkhead.node.probing import LIMIT, PKI, Settings
 LOCK = "/bulkhead/lock"
 RECENT = 20  # operations
 SUMMARY_CHARACTERS = 80
+# The commands under which a host may be down.
+REBOOTING = re.compile(r"patch|drill|(host|cloud)\..+|(db|lb)\.restart")
 
 Entry = Mapping[str, Any]
 
@@ -26,6 +28,13 @@ Entry = Mapping[str, Any]
 class Operation:
     first: Entry
     last: Entry
+    host: str = ""  # that the latest of its steps has named
+
+    def targets(self) -> list[str]:
+        """Also the next host of a rolling operation, which may be down before the monitors see its turn."""
+        if not (hosts := self.first.get("hosts")):
+            return str(self.first.get("host") or self.host).split(",")
+        return list(hosts[hosts.index(self.host) :][:2] if self.host in hosts else hosts[:1])
 
 
 class Ledger:
@@ -43,7 +52,8 @@ class Ledger:
         locks = gateway.call("kv/range", key=encode(LOCK)).get("kvs", [])
         for pair in _entries(gateway, self._next_key):
             entry = json.loads(decode(pair["value"]))
-            self._operations.setdefault(_revision(pair), Operation(entry, entry)).last = entry
+            operation = self._operations.setdefault(_revision(pair), Operation(entry, entry))
+            operation.last, operation.host = entry, entry.get("host") or operation.host
             self._next_key = decode(pair["key"]) + "\0"
         self._operations = dict(sorted(self._operations.items())[-RECENT:])
         self._gateway = gateway
@@ -78,6 +88,8 @@ class Ledger:
         step = _seconds(operation.last["at"] if operation else holder["since"])
         yield gauge("operation_running", 1, operation=command)
         yield gauge("operation_step_timestamp_seconds", step, operation=command)
+        for host in filter(None, operation.targets()) if operation and REBOOTING.fullmatch(command) else ():
+            yield gauge("operation_target", 1, target=host)
 
     def _interrupted(self) -> Iterator[Sample]:
         for operation in list(self._operations.values())[-1:]:

@@ -31,6 +31,8 @@ def prometheus(settings: Settings) -> dict[str, Any]:
             for target in api("targets?state=active")["activeTargets"]
         ],
         "down": series("max_over_time(up[5m]) == 0 and up offset 5m"),
+        # Only a monitor remembers what these need.
+        "alerts": series('ALERTS{alertname=~"FrontPageMissing|ClusterWasDown"}'),
         "failing_rules": series(f"increase(prometheus_rule_evaluation_failures_total{{{own}}}[1m]) > 1"),
         "failing_receivers": series(failing_receivers_query(own)),
         "recent_failures": series(f"increase(alertmanager_notifications_failed_total{{{own}}}[3m]) > 0"),

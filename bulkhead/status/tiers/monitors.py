@@ -1,4 +1,4 @@
-"""The monitors: whether an alert would reach anyone. None of these findings is an outage."""
+"""The monitors: whether an alert would reach anyone, and what only they remember."""
 
 from __future__ import annotations
 
@@ -46,6 +46,21 @@ def monitors(judge: Judge) -> None:
     for silence in silences.values():
         hint = f"bulkhead silence --expire {silence.short_id}"
         judge.report(Code.alerts_silenced, silence.short_id, f"silenced: {silence}", hint)
+
+
+def _report_alerts(judge: Judge) -> None:
+    alerts = {
+        alert for node in judge.reached("monitors") if node.prometheus for alert in node.prometheus.alerts
+    }
+    for name, application in sorted(alerts):
+        if name == "ClusterWasDown":
+            message = "all hosts were down at once, and have booted within the last 10 min"
+            judge.report(Code.cluster_was_down, judge.environment, message, "bulkhead logs --since 1h")
+        else:
+            site = application or judge.inventory.cluster.application_name
+            message = f"the front page of {site} has worked before, and now returns 404"
+            hint = "roll back or restore it; if that is intended, add `page` to checks.waive, and converge"
+            judge.report(Code.front_page_missing, site, message, hint)
 
 
 def _receivers(judge: Judge, node: HostFacts) -> set[str] | None:
@@ -157,6 +172,7 @@ def _parse(response: Response) -> Fields:
 
 
 def _check(judge: Judge) -> Fields:
+    _report_alerts(judge)
     monitors(judge)
     return {}
 

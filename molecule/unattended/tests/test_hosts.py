@@ -113,6 +113,28 @@ def test_reboot_by_patch_notifies_nobody():
     assert [alert for alert in webhook.alerts() if alert.status == "firing"] == []
 
 
+def test_loss_of_all_hosts_is_reported_afterwards():
+    """Also clears its traces, because the alert would fire for 10 min."""
+    webhook = Webhook()
+    run("podman", "kill", *map(container, HOSTS))
+    run("podman", "start", *map(container, HOSTS))
+    try:
+        webhook.wait_for("cluster_was_down", RECOVERY_SECONDS)
+        assert "cluster_was_down" in {notice["code"] for notice in healthy_status()["notices"]}
+    finally:
+        on("host1", "rm -f /var/lib/bulkhead-metrics/alive-before-boot")
+
+
+def test_etcds_leader_leaves_the_primarys_host():
+    def leader():
+        members = healthy_status()["database"]["members"]
+        return next(member["name"] for member in members if member["etcd"] == "leader")
+
+    wait_until(lambda: leader() != status()["database"]["leader"], 60, "they are apart")
+    bulkhead("db.switchover", host := leader(), "--yes")
+    wait_until(lambda: leader() != host, 60, "etcd has another leader")
+
+
 def test_rules_select_series_that_exist():
     assert_series_exist("unattended")
 

@@ -21,7 +21,7 @@ from bulkhead.cluster import ledger, lock
 from bulkhead.node.application import probe as application_probe
 from bulkhead.node.databases import probe
 from bulkhead.node.etcd_gateway import EtcdError, decode, encode
-from bulkhead.node.metrics import application, backups, commands, hosts, operations, volumes
+from bulkhead.node.metrics import application, backups, commands, hosts, operations, outage, volumes
 from bulkhead.node.metrics.commands import Collector
 from bulkhead.node.metrics.gauges import Sample, gauge, render
 from bulkhead.node.metrics.queues import Backlog
@@ -155,6 +155,33 @@ def test_operation_metrics_through_its_lifecycle(etcd: FakeEtcd) -> None:
     assert values(collect(LOGIN)) == {**start, "operation_interrupted deploy": 1}
     etcd.record(7, 3, "ended")
     assert values(collect(LOGIN)) == {**start, "operation_end_timestamp_seconds deploy 7 abc": 3}
+
+
+@pytest.mark.parametrize(
+    ("command", "plan", "targets"),
+    [
+        ("patch", {"hosts": ["a", "b", "c", "d"]}, ["b", "c"]),
+        ("host.replace a,d", {"host": "a,d"}, ["a", "d"]),
+        ("deploy", {}, []),
+        ("workers.restart", {"hosts": ["a", "b"]}, []),
+    ],
+)
+def test_only_hosts_that_may_reboot_are_targets(etcd: FakeEtcd, command, plan, targets) -> None:
+    etcd.lock(7, command)
+    etcd.record(7, 1, "began", **plan)
+    etcd.record(7, 2, "draining", host="b")
+    samples = operations.Ledger().collect(LOGIN)
+    assert [sample.labels["target"] for sample in samples if sample.name == "operation_target"] == targets
+
+
+def test_last_sign_of_life_survives_a_boot_and_a_restart(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(outage, "ALIVE", tmp_path / "alive")
+    monkeypatch.setattr(outage, "BEFORE_BOOT", tmp_path / "before")
+    monkeypatch.setattr(outage, "boot_time", lambda: 900)
+    assert [sample.value for sample in outage.boots({})] == [900]
+    os.utime(outage.ALIVE, (800, 800))
+    for _ in range(2):
+        assert [sample.value for sample in outage.boots({})] == [900, 800]
 
 
 def test_run_with_nothing_to_do_closes_an_interrupted_one(etcd: FakeEtcd) -> None:

@@ -46,6 +46,13 @@ def notices(report: View) -> list[str]:
     return [notice.code for notice in report.notices if notice.tier == "monitors"]
 
 
+def test_lost_front_page_is_an_outage_and_a_past_one_a_notice() -> None:
+    alerts = frozenset({("FrontPageMissing", "blog"), ("ClusterWasDown", "")})
+    report = status(monitor1=monitor(prometheus=replace(PROMETHEUS, alerts=alerts)))
+    assert codes(report) == [("front_page_missing", "blog")]
+    assert "cluster_was_down" in [notice.code for notice in report.notices]
+
+
 @pytest.mark.parametrize("receivers", [RECEIVERS, "{{ shared_receivers }}"])
 def test_healthy_monitors_have_no_finding(receivers: Any) -> None:
     report = status(receivers)

@@ -18,6 +18,7 @@ __metrics_collectors:
          + (['bulkhead-dns-failover.service'] if inventory_hostname in dns_failover_hosts | default({}) else [])
          + (['pgbouncer.service'] if __metrics_is_database and all_applications | selectattr('pooling') | list else [])
          + (['bulkhead-cloud-addresses.service'] if keepalived_cloud_addresses | default([]) else []) }}
+  boots: {}
   certificates: {}
   updates: {}
   acme: "{{ {} if __metrics_is_balancer and acme_enabled | default(false) else none }}"
@@ -84,6 +85,7 @@ __metrics_endpoints:
   ca_certificate: "{{ acme_ca_certificate | default('') }}"
   public_name: "{{ (public_names + ['']) | first }}"
   path: "{{ application.health.ready | default('', true) }}"
+  waives_page: "{{ 'page' in application.checks.waive | default([], true) }}"
 __metrics_logins:
   probes: "{{ groups | tier_values('login') }}"
   environment_file: /etc/{{ application.name }}/environment

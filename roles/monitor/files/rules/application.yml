@@ -24,10 +24,16 @@ groups:
 
       - alert: PoolErrors
         expr: |
-          sum by (environment, pool) (increase(bulkhead_requests_failed_total[5m])) >= 10
-          and sum by (environment, pool) (rate(bulkhead_requests_failed_total[5m]))
-            > 0.02 * sum by (environment, pool) (rate(bulkhead_requests_total[5m]))
-          unless on (environment, pool) min_over_time(pool:deployed[7m]) == 0
+          (
+            sum by (environment, pool) (increase(bulkhead_requests_failed_total[5m])) >= 10
+            and sum by (environment, pool) (rate(bulkhead_requests_failed_total[5m]))
+              > 0.02 * sum by (environment, pool) (rate(bulkhead_requests_total[5m]))
+            unless on (environment, pool) min_over_time(pool:deployed[7m]) == 0
+            or sum by (environment, pool) (increase(bulkhead_requests_failed_total[1m])) >= 10
+            and sum by (environment, pool) (rate(bulkhead_requests_failed_total[1m]))
+              > 0.1 * sum by (environment, pool) (rate(bulkhead_requests_total[1m]))
+            unless on (environment, pool) min_over_time(pool:deployed[2m]) == 0
+          )
           # HostDown stands for the failures of a failover, unless they continue.
           unless on (environment) (max by (environment, host) (up) == 0 and host:up offset 2m == 1)
           unless on (environment, pool) (
@@ -39,14 +45,41 @@ groups:
             (pool:deployed unless on (environment, pool) increase(bulkhead_requests_failed_total[1m]) > 0)
             and on (environment) count_over_time(host:up[6m]) + 2 < count_over_time(host:up[6m] offset 6m)
           )
+          # Once it fires, only requests that succeed resolve it.
+          or sum by (environment, pool) (increase(bulkhead_requests_failed_total[2m]))
+            > 0.02 * sum by (environment, pool) (increase(bulkhead_requests_total[2m]))
+          and on (environment, pool) ALERTS{alertname="PoolErrors", alertstate="firing"}
         labels: {severity: critical, code: pool_errors}
         annotations:
-          summary: About {{ $value | printf "%.0f" }} requests to pool {{ $labels.pool }} failed in 5 min
+          summary: About {{ $value | printf "%.0f" }} requests to pool {{ $labels.pool }} have just failed
           command: bulkhead --environment {{ $labels.environment }} logs --errors --pool {{ $labels.pool }} --since 10m
           description: >-
-            At least 10 requests to a pool failed in the last 5 min, and more than 2 %. The log has the tracebacks, and
-            `status` the failing paths. If a deploy caused it, run `bulkhead rollback`.
+            At least 10 requests to a pool failed: more than 2 % in 5 min, or 10 % in one. The log has the tracebacks,
+            and `status` the failing paths. If a deploy caused it, run `bulkhead rollback`.
           runbook_url: docs/alerts.md#poolerrors
+
+      # An API may never have had a front page.
+      - record: application:front_page_worked
+        expr: |
+          0 * max by (environment, application) (bulkhead_front_page_waived)
+          or max by (environment, application) (bulkhead_front_page_found) == 1
+          or (
+            last_over_time(application:front_page_worked[2d]) and on (environment, application) bulkhead_collector_up
+          )
+
+      - alert: FrontPageMissing
+        expr: max by (environment, application) (bulkhead_front_page_found) == 0 and application:front_page_worked == 1
+        for: 1m
+        labels: {severity: critical, code: front_page_missing}
+        annotations:
+          summary: "{{ with $labels.application }}{{ . }}: {{ end }}The front page returns 404"
+          command: >-
+            bulkhead --environment {{ $labels.environment }}
+            releases{{ with $labels.application }} --app {{ . }}{{ end }}
+          description: >-
+            `/` has worked before, and now returns 404. Roll back, or restore its content. If that is intended, add
+            `page` to `checks.waive` in the description, and converge.
+          runbook_url: docs/alerts.md#frontpagemissing
 
       - alert: PathFailing
         expr: |

@@ -9,7 +9,7 @@ groups:
       - alert: HostDown
         expr: host:up == 0
         for: 15s
-        labels: {severity: critical, code: host_unreachable, operations: suppress}
+        labels: {severity: critical, code: host_unreachable}
         annotations:
           summary: "{{ $labels.host }} does not respond"
           command: bulkhead --environment {{ $labels.environment }} status
@@ -19,6 +19,38 @@ groups:
             its certificate.
           covers: all_hosts_unreachable ledger_unreachable vip_owner_unknown postgres_fenced_unreachable
           runbook_url: docs/alerts.md#hostdown
+
+      - alert: HostUnderMaintenance
+        expr: |
+          group by (environment, host) (label_replace(
+            bulkhead_operation_target and on (environment, host) time() - bulkhead_metrics_timestamp_seconds < 60,
+            "host", "$1", "target", "(.+)"
+          ))
+        keep_firing_for: 1m
+        labels: {severity: none}
+        annotations:
+          summary: An operation may reboot or replace {{ $labels.host }}
+          command: bulkhead --environment {{ $labels.environment }} ledger
+          description: >-
+            `patch`, a drill or a change of hosts has reached this host. It goes to no receiver, and suppresses HostDown
+            for it.
+          runbook_url: docs/alerts.md#hostundermaintenance
+
+      # The last host went down before the first one booted. A host that is still down might have been running.
+      - alert: ClusterWasDown
+        expr: |
+          min by (environment) (bulkhead_boot_timestamp_seconds)
+            - max by (environment) (bulkhead_down_timestamp_seconds) > 0
+          and time() - max by (environment) (bulkhead_boot_timestamp_seconds) < 600
+          and count by (environment) (bulkhead_down_timestamp_seconds) == count by (environment) (host:up)
+        labels: {severity: warning, code: cluster_was_down}
+        annotations:
+          summary: All hosts were down for about {{ $value | humanizeDuration }}
+          command: bulkhead --environment {{ $labels.environment }} status
+          description: >-
+            All hosts were down at once, so no monitor could report it, and they have booted within the last 10 min.
+            Tasks that were running are dead letters, and the cache is empty.
+          runbook_url: docs/alerts.md#clusterwasdown
 
       # Alertmanager compares only labels of the same name.
       - alert: HostRecentlyDown

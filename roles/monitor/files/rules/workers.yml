@@ -37,6 +37,23 @@ groups:
             deploy.
           runbook_url: docs/alerts.md#queuemissing
 
+      # The first part is for rare tasks, and the second reports frequent ones sooner.
+      - alert: TaskFailing
+        expr: |
+          sum by (environment, application, task) (increase(bulkhead_tasks_total{outcome="failed"}[1h])) >= 5
+          unless sum by (environment, application, task) (increase(bulkhead_tasks_total{outcome="succeeded"}[1h])) > 0
+          or sum by (environment, application, task) (increase(bulkhead_tasks_total{outcome="failed"}[5m])) >= 5
+          unless sum by (environment, application, task) (increase(bulkhead_tasks_total{outcome="succeeded"}[2m])) > 0
+        for: 30s
+        labels: {severity: warning, code: task_failing}
+        annotations:
+          summary: "{{ with $labels.application }}{{ . }}: {{ end }}Task {{ $labels.task }} keeps failing"
+          command: bulkhead --environment {{ $labels.environment }} logs workers --errors --since 1h
+          description: >-
+            A Celery task has failed at least five times, and does not succeed. The log has the tracebacks. If a deploy
+            caused it, run `bulkhead rollback`.
+          runbook_url: docs/alerts.md#taskfailing
+
       - alert: QueueStalled
         expr: |
           max by (environment, application, queue) (bulkhead_queue_oldest_message_age_seconds) > 30
