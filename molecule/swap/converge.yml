@@ -1,0 +1,6 @@
+---
+- name: Converge
+  hosts: workers
+  roles:
+    - role: pki
+    - role: release

@@ -1,0 +1,9 @@
+---
+all:
+  children:
+    workers:
+      hosts:
+        worker1: {ansible_host: 198.18.77.11, lab_kernel: own, lab_disks: [ubdb=1024]}
+  vars:
+    lab_name: bulkhead-swap
+    lab_network: 198.18.77.0/24
