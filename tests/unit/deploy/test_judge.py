@@ -169,6 +169,14 @@ def test_slow_release_is_caught(site_with):
     assert "median 400 ms" in site.deploy()[0]
 
 
+@pytest.mark.parametrize(("slow_requests", "passes"), [(55, True), (1000, False)])
+def test_slowness_after_a_good_canary_must_last(site_with, slow_requests, passes):
+    site, numbers = site_with(4), itertools.count()
+    site.switched = []
+    site.milliseconds = lambda _: 400 if len(site.switched) > 1 and next(numbers) < slow_requests else 25
+    assert (site.deploy() == []) == passes
+
+
 def test_retried_requests_count(site_with):
     site = site_with(4)
     site.fails = lambda host, release: site.retried.update([host] * (release == NEW))

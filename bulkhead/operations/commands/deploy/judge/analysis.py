@@ -74,7 +74,10 @@ class Analysis:
             is_pending = not all(future.done() for future in futures)
             verdicts = self._verdicts(batch)
             has_failed = any(check.done() and check.result() for check in checks)
-            if has_failed or any(verdict.kind == "worse" for verdict in verdicts.values()):
+            worse = [verdict for verdict in verdicts.values() if verdict.kind == "worse"]
+            # The canary was not slow, so the switch itself may have loaded the hosts for a moment.
+            may_recover = len(self._shares) > 1 and unix_now() < deadline
+            if has_failed or any(not (verdict.is_slow and may_recover) for verdict in worse):
                 return verdicts
             if stopping.is_set():
                 raise StoppedError
@@ -83,7 +86,7 @@ class Analysis:
             remaining = deadline + overtime - unix_now()
             if troubled:  # any error is a reason to keep watching
                 on_error(bool(overtime))
-            elif adaptive:
+            elif adaptive and not worse:
                 remaining = min(
                     remaining, max(self._missing_seconds(batch), is_last * self._tasks.missing_seconds())
                 )
@@ -169,7 +172,8 @@ class Analysis:
 
         overall, own = of(set(log.switched)), of(set(batch))
         is_thin = own.kind == "inconclusive" and overall.kind == "good" and not self._settings.bake_ends_early
-        return own if own.kind == "worse" or is_thin else overall
+        is_worst = own.kind == "worse" and not (own.is_slow and overall.kind == "worse")
+        return own if is_worst or is_thin else overall
 
     def _count_retries(self) -> None:
         """Counts the failed requests that HAProxy retried. Its log has them under the second server."""

@@ -37,6 +37,7 @@ class Verdict:
     errors: int = 0  # of the switched servers
     requests: int = 0  # that users sent to them
     is_suspect: bool = False  # the baseline has no errors, and there are too few requests to decide
+    is_slow: bool = False  # only its latency is worse
 
 
 def judge(
@@ -73,7 +74,7 @@ def judge(
         )
     slow = _slower(new, timed, bounds.latency_factor)
     if slow:
-        return Verdict("worse", slow)
+        return Verdict("worse", slow, is_slow=True)
     if errors > bounds.error_share * total:
         # Not clearly worse than the baseline, but too many errors for a good release.
         return Verdict("inconclusive", summary, errors)
