@@ -28,7 +28,7 @@ def import_(
     """Move existing uploads into the cluster's object store."""
     from bulkhead.cluster.bucket import SourceBucket
     from bulkhead.config.backups import UploadsBucket
-    from bulkhead.operations.commands.uploads import operate
+    from bulkhead.operations.commands.uploads.run import operate
     from bulkhead.projects.new import options
 
     bucket = None

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-import tarfile
+import shutil
 import uuid
 from collections.abc import Iterator, Sequence
-from pathlib import Path
-from typing import Any
+from dataclasses import dataclass
+from typing import IO, Any
 
 from bulkhead.config.backups import BackupBucket, BackupPaths, UploadsBucket
-from bulkhead.errors import FailedError, RefusedError, SettingsError
-
-_NAME_BYTES = 255
+from bulkhead.errors import FailedError, RefusedError
 
 
 def _client(bucket: BackupBucket, keys: Sequence[str]) -> Any:
@@ -70,46 +68,40 @@ def verify_backup_bucket(
     return False
 
 
+@dataclass(frozen=True)
+class ObjectHeaders:
+    modified: float
+    encodings: frozenset[str]  # of Content-Encoding
+
+
 class SourceBucket:
     def __init__(self, url: str, bucket: UploadsBucket, keys: Sequence[str]) -> None:
-        self._url, self._name = url, bucket.bucket
+        self.url, self._name = url, bucket.bucket
         self._prefix = f"{bucket.path.strip('/')}/".lstrip("/")
         self._client = _client(bucket, keys)
 
-    def files(self) -> dict[Path, int]:
-        """Every file with its size. Raises SettingsError if one cannot be imported."""
+    def sizes(self) -> dict[str, int]:
+        """The size of each object, by its name below the prefix."""
         with self._reading(""):
             pages = self._client.get_paginator("list_objects_v2").paginate(
                 Bucket=self._name, Prefix=self._prefix
             )
             rows = [row for page in pages for row in page.get("Contents", ())]
         # Consoles create an empty object for each folder.
-        sizes = {
+        return {
             row["Key"].removeprefix(self._prefix): row["Size"] for row in rows if not row["Key"].endswith("/")
         }
-        for key in sizes:
-            parts = key.split("/")
-            is_below_file = any("/".join(parts[:count]) in sizes for count in range(1, len(parts)))
-            if is_below_file or any(
-                part in ("", ".", "..") or len(part.encode()) > _NAME_BYTES for part in parts
-            ):
-                raise SettingsError(
-                    f"The key {key!r} in {self._url} cannot be the path of a file.",
-                    hint="Rename or delete it, in a copy of the bucket if the site is live.",
-                )
-        if not sizes:
-            raise SettingsError(f"{self._url} has no files.", hint="Check the path after the bucket's name.")
-        return {Path(key): size for key, size in sizes.items()}
 
-    def add_to(self, archive: tarfile.TarFile, path: Path) -> None:
-        with self._reading(f"{path} in "):
+    def download(self, name: str, file: IO[bytes]) -> ObjectHeaders | None:
+        """Writes the object's stored bytes. Returns None if it does not exist."""
+        with self._reading(f"{name} in "):
             try:
-                response = self._client.get_object(Bucket=self._name, Key=f"{self._prefix}{path}")
+                response = self._client.get_object(Bucket=self._name, Key=f"{self._prefix}{name}")
             except self._client.exceptions.NoSuchKey:
-                return  # the live site has deleted it meanwhile
-            entry = tarfile.TarInfo(str(path))
-            entry.size, entry.mtime = response["ContentLength"], response["LastModified"].timestamp()
-            archive.addfile(entry, response["Body"])
+                return None
+            shutil.copyfileobj(response["Body"], file)
+        encodings = response.get("ContentEncoding", "").lower().replace(",", " ").split()
+        return ObjectHeaders(response["LastModified"].timestamp(), frozenset(encodings))
 
     @contextlib.contextmanager
     def _reading(self, prefix: str) -> Iterator[None]:
@@ -119,6 +111,6 @@ class SourceBucket:
             yield
         except (BotoCoreError, ClientError) as error:
             raise FailedError(
-                f"Cannot read {prefix}{self._url}: {error}",
+                f"Cannot read {prefix}{self.url}: {error}",
                 hint="Check the URL, its region, and that the key may list and read the bucket.",
             ) from None

@@ -115,6 +115,10 @@ def test_bucket_is_imported(tmp_path, monkeypatch):
             "static/a.css": b"a",
         }.items():
             s3.put_object(Bucket="old", Key=name, Body=body)
-        assert "verified 1 files" in bulkhead("uploads.import", f"{url}/old/media", "--yes")
+        s3.put_object(
+            Bucket="old", Key="media/logo.svg", Body=gzip.compress(b"<svg/>"), ContentEncoding="gzip"
+        )
+        assert "verified 2 files" in bulkhead("uploads.import", f"{url}/old/media", "--yes")
     read = "from django.core.files.storage import default_storage as s; print(s.open('papers/é 1.pdf').read()"
     assert django(f"{read}[-8:].hex())") == content[-8:].hex()
+    assert django(f"{read.replace('papers/é 1.pdf', 'logo.svg')}.decode())") == "<svg/>"

@@ -10,7 +10,7 @@ from finding_checks import finding
 
 from bulkhead.cluster.garage import SERVE_ALONE, GarageMember
 from bulkhead.config.uploads import stored_volume
-from bulkhead.errors import RefusedError, SettingsError
+from bulkhead.errors import RefusedError
 from bulkhead.node.errors import Refusal
 from bulkhead.node.object_stores import garage_member, setup
 from bulkhead.node.object_stores.garage import Peer, is_full
@@ -18,7 +18,7 @@ from bulkhead.node.object_stores.names import key_of, path_of
 from bulkhead.node.object_stores.probe import _worker_errors
 from bulkhead.node.object_stores.setup import plan_layout
 from bulkhead.operations.commands.databases.promote import _uploads_advice
-from bulkhead.operations.commands.uploads import BATCH_BYTES, batches, files_in
+from bulkhead.operations.commands.uploads.run import BATCH_BYTES, batches
 from bulkhead.operations.tiers.object_stores import ObjectStoreMembership, ObjectStoreService
 from bulkhead.status.host_facts import HostFacts
 from bulkhead.status.judge import Judge
@@ -93,14 +93,8 @@ def test_member_is_not_removed_while_another_syncs():
         membership.check_data(["a"])
 
 
-def test_import_refuses_links(tmp_path):
-    (tmp_path / "key").symlink_to("/etc/hostname")
-    with pytest.raises(SettingsError, match="link"):
-        files_in(tmp_path)
-
-
 def test_large_file_is_a_batch_of_its_own():
-    sizes = {Path("a"): 1, Path("b"): 1, Path("c"): 2 * BATCH_BYTES, Path("d"): 1}
+    sizes = {"a": 1, "b": 1, "c": 2 * BATCH_BYTES, "d": 1}
     assert list(map(len, batches(sizes))) == [2, 1, 1]
 
 

@@ -1,11 +1,10 @@
-"""`bulkhead uploads.import`: copies existing files into the object store. It never changes their source."""
+"""Copies existing files into the object store. It never changes their source."""
 
 from __future__ import annotations
 
-import os
 import tarfile
 import tempfile
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
@@ -19,6 +18,7 @@ from bulkhead.config.inventory import Host
 from bulkhead.config.uploads import GROUP
 from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
 from bulkhead.node.object_stores.garage_member import IMPORTED
+from bulkhead.operations.commands.uploads.sources import BucketSource, DirectorySource
 from bulkhead.operations.releases import checkout
 from bulkhead.operations.releases.manifest import PROGRAM as RELEASE
 from bulkhead.operations.skeleton import playbooks
@@ -54,11 +54,9 @@ def operate(
     if directory is None:
         _move_volume(operation, connections)
     elif bucket:
-        _send(operation, connections, directory, bucket.files(), bucket.add_to)
+        _send(operation, connections, BucketSource(bucket, operation.say))
     else:
-        root = Path(directory).expanduser()
-        files = {path.relative_to(root): size for path, size in files_in(root).items()}
-        _send(operation, connections, str(root), files, lambda archive, path: archive.add(root / path, path))
+        _send(operation, connections, DirectorySource(directory, operation.say))
 
 
 def _move_volume(operation: Operation, connections: Connections) -> None:
@@ -145,17 +143,12 @@ def _size(connections: Connections, host: Host) -> str:
     return f"{files:,} files, {byte_count(size)}"
 
 
-def _send(
-    operation: Operation,
-    connections: Connections,
-    root: str,
-    files: Mapping[Path, int],
-    add: Callable[[tarfile.TarFile, Path], None],
-) -> None:
-    host = operation.inventory.hosts(GROUP)[-1]
+def _send(operation: Operation, connections: Connections, source: BucketSource | DirectorySource) -> None:
+    host, files = operation.inventory.hosts(GROUP)[-1], source.files()
     operation.say(
-        f"Copy {len(files):,} files, {byte_count(sum(files.values()))} from {root} to the object store of "
-        f"{operation.inventory.environment_name}, which has {_size(connections, host)}. None is overwritten."
+        f"Copy {len(files):,} files, {byte_count(sum(files.values()))} from {source.name} to the object "
+        f"store of {operation.inventory.environment_name}, which has {_size(connections, host)}. "
+        "None is overwritten."
     )
     _require_space(operation, connections, host, sum(files.values()))
     if not operation.confirm("Import?"):
@@ -167,8 +160,8 @@ def _send(
             steps.step(f"{len(batch)} files, from {batch[0]}", host=host.name)
             with tempfile.NamedTemporaryFile() as file:
                 with tarfile.open(file.name, "w", dereference=True) as archive:
-                    for path in batch:
-                        add(archive, path)
+                    for name in batch:
+                        source.add_to(archive, name)
                 connections.put(host, Path(file.name), ARCHIVE, mode=0o600, timeout_seconds=COPY_SECONDS)
             if (
                 result := actions.run(
@@ -202,32 +195,15 @@ def _require_space(operation: Operation, connections: Connections, member: Host,
             )
 
 
-def files_in(root: Path) -> dict[Path, int]:
-    """Every file with its size. Raises SettingsError if one cannot be imported."""
-    if not root.is_dir():
-        raise SettingsError(f"{root} is not a directory on this machine.", hint="Pass a copy of MEDIA_ROOT.")
-    files = {}
-    for path in sorted(root.rglob("*")):
-        if path.is_symlink() or not (path.is_file() or path.is_dir()):
-            raise SettingsError(
-                f"{path} is a link or a special file.", hint="Replace it with a copy, or remove it."
-            )
-        if not os.access(path, os.R_OK):
-            raise SettingsError(f"{path} is not readable.", hint="Fix its permissions.")
-        if path.is_file():
-            files[path] = path.stat().st_size
-    return files
-
-
-def batches(files: Mapping[Path, int]) -> Iterator[list[Path]]:
+def batches(files: Mapping[str, int]) -> Iterator[list[str]]:
     """So that the host needs little temporary space."""
-    batch: list[Path] = []
+    batch: list[str] = []
     total = 0
-    for path, size in files.items():
+    for name, size in files.items():
         if batch and (total + size > BATCH_BYTES or len(batch) == BATCH_FILES):
             yield batch
             batch, total = [], 0
-        batch.append(path)
+        batch.append(name)
         total += size
     if batch:
         yield batch
