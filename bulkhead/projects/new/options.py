@@ -26,6 +26,15 @@ _DESTINATION = re.compile(
     r"((?P<user>\w[\w.-]*)@)?(\[(?P<ipv6>[^\]]+)\]|(?P<name>[^:@]+))(:(?P<port>\d{1,5}))?", re.ASCII
 )
 _DOMAIN = re.compile(r"([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)+[a-z]([a-z0-9-]*[a-z0-9])?")
+# Services whose public URLs start with the bucket's name, as a MEDIA_URL does.
+_BUCKET_IN_HOST = re.compile(
+    r"(?P<bucket>.+)\.(?P<endpoint>"
+    r"s3([.-][a-z0-9-]+){0,2}\.(amazonaws\.com|backblazeb2\.com|wasabisys\.com|scw\.cloud|io\.cloud\.ovh\.net)"
+    r"|(?!cdn\.)[a-z0-9-]+\.((cdn\.)?digitaloceanspaces|linodeobjects|your-objectstorage|vultrobjects)\.com"
+    r"|[0-9a-f]{32}(\.[a-z]+)?\.r2\.cloudflarestorage\.com|storage\.googleapis\.com)"
+)
+_AWS_REGION = re.compile(r"[.-]([a-z]{2}(?:-[a-z]+)+-\d)\.amazonaws\.com$")
+_CDN = (".cloudfront.net", ".r2.dev", ".b-cdn.net")
 # Secrets of a bucket, and the environment variables that can provide them.
 BUCKET_KEYS = {"uploads_s3_key": "UPLOADS_ACCESS_KEY_ID", "uploads_s3_secret": "UPLOADS_SECRET_ACCESS_KEY"}
 BACKUP_KEYS = {"backup_s3_key": "BACKUP_ACCESS_KEY_ID", "backup_s3_secret": "BACKUP_SECRET_ACCESS_KEY"}
@@ -94,10 +103,18 @@ def bucket(option: str, label: str = "--uploads", keys: Mapping[str, str] = BUCK
         raise SettingsError(f"{label} is not a URL.", hint=hint) from None
     if url.scheme != "https" or url.username or url.password:
         raise SettingsError(f"{label} must be an HTTPS URL without credentials.", hint=hint)
-    name, _, path = url.path.strip("/").partition("/")
-    in_endpoint = re.findall(r"^s3\.([a-z0-9-]+)\.[^.]+\.", endpoint)
+    if endpoint.endswith(_CDN):
+        raise SettingsError(f"{endpoint} in {label.lower()} is a CDN, not a bucket.", hint=hint)
+    location = url.path.strip("/")
+    if in_host := _BUCKET_IN_HOST.fullmatch(endpoint):
+        endpoint = in_host["endpoint"].replace(".cdn.", ".").replace("s3-website", "s3")
+        location = f"{in_host['bucket']}/{location}"
+    name, _, path = location.partition("/")
+    in_endpoint = _AWS_REGION.findall(endpoint) or re.findall(r"^s3\.([a-z0-9-]+)\.[^.]+\.", endpoint)
     # Services without regions accept AWS's default.
     region = [*parse_qs(url.query).get("region", []), *in_endpoint, "us-east-1"][0]
+    if endpoint in ("s3.amazonaws.com", f"s3-{region}.amazonaws.com"):
+        endpoint = f"s3.{region}.amazonaws.com"
     value: dict[str, Any] = {"bucket": name, "region": region, "endpoint": endpoint}
     value |= {"port": port} if port else {}
     value |= {"path": f"/{path}"} if path else {}

@@ -74,6 +74,33 @@ def test_bucket_url(url: str, expected: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize(
+    ("host", "endpoint", "region"),
+    [
+        ("s3.eu-west-1.amazonaws.com", None, "eu-west-1"),
+        ("s3.dualstack.us-gov-west-1.amazonaws.com", None, "us-gov-west-1"),
+        ("s3-eu-west-1.amazonaws.com", "s3.eu-west-1.amazonaws.com", "eu-west-1"),
+        ("s3.amazonaws.com", "s3.us-east-1.amazonaws.com", "us-east-1"),
+        ("s3.eu-central-003.backblazeb2.com", None, "eu-central-003"),
+        ("fra1.digitaloceanspaces.com", None, "us-east-1"),
+        ("fsn1.your-objectstorage.com", None, "us-east-1"),
+        (f"{'0a' * 16}.eu.r2.cloudflarestorage.com", None, "us-east-1"),
+        ("storage.googleapis.com", None, "us-east-1"),
+    ],
+)
+def test_bucket_may_be_in_the_host_name(host, endpoint, region):
+    expected = {"bucket": "my.shop", "path": "/media", "endpoint": endpoint or host, "region": region}
+    assert options.bucket(f"https://my.shop.{host}/media/").items() >= expected.items()
+    assert options.bucket(f"https://{host}/my.shop/media").items() >= expected.items()
+
+
+def test_cdn_of_a_bucket_is_resolved_or_refused():
+    space = options.bucket("https://shop.fra1.cdn.digitaloceanspaces.com/")
+    assert (space["bucket"], space["endpoint"]) == ("shop", "fra1.digitaloceanspaces.com")
+    with pytest.raises(SettingsError, match="CDN"):
+        options.bucket("https://d111.cloudfront.net/media")
+
+
+@pytest.mark.parametrize(
     "given",
     [
         *(
