@@ -113,7 +113,7 @@ def haproxy_routes(pools: Sequence[Pool]) -> list[dict[str, str]]:
 def _condition(pool: str, route: Mapping[str, Any]) -> str:
     parts = []
     if host := route.get("host"):
-        parts.append(f"{{ req.hdr(host),host_only -m str -i -- {_quoted(pool, host)} }}")
+        parts.append(f"{{ var(txn.name) -m str -i -- {_quoted(pool, host)} }}")
     if header := route.get("header"):
         name = str(header["name"])
         if not HEADER_NAME.fullmatch(name):

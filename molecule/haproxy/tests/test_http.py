@@ -37,6 +37,8 @@ SILENT_SECONDS = 8
         ("/api/x?y=/", {}, API),
         ("/", {"Host": "api.example"}, API),
         ("/", {"Host": "API.example:443"}, API),
+        ("/", {"Host": "api.example."}, API),
+        ("/", {"Host": "Api.Example.:443"}, API),
         ("/", {"X-Kind": "it's#1"}, API),
         ("/", {"X-Kind": "it's#2"}, WEB),
     ],
@@ -61,11 +63,13 @@ def test_an_ipv6_address_serves(lb2: Host) -> None:
     assert lb2.check_output("python3 -c %s", program) == "200"
 
 
-def test_plain_http_is_redirected() -> None:
+@pytest.mark.parametrize("port", ["", ":80"])
+@pytest.mark.parametrize("name", ["forge.example", "[fd00::1]"])
+def test_plain_http_is_redirected(name: str, port: str) -> None:
     connection = http.client.HTTPConnection(PUBLIC1, timeout=10)
-    connection.request("POST", "/path?query=1", headers={"Host": "forge.example"})
+    connection.request("POST", "/path?query=1", headers={"Host": name + port})
     response = connection.getresponse()
-    assert (response.status, response.getheader("Location")) == (308, "https://forge.example/path?query=1")
+    assert (response.status, response.getheader("Location")) == (308, f"https://{name}/path?query=1")
 
 
 @pytest.mark.parametrize(

@@ -28,7 +28,7 @@ ROUTES = st.lists(
     unique_by=lambda route: route.key,  # preflight refuses duplicates
 )
 REQUESTS = [
-    {"req.hdr(host),host_only": host, "path_beg": f"{path}x", "req.hdr(x-kind)": kind}
+    {"var(txn.name)": host, "path_beg": f"{path}x", "req.hdr(x-kind)": kind}
     for host in [*HOSTS, "c.example"]
     for path in PATHS
     for kind in ("bot", "it's", "")
@@ -38,7 +38,7 @@ Request = dict[str, str]
 
 def matches(route: Route, request: Request) -> bool:
     return (
-        route.host in (None, request["req.hdr(host),host_only"])
+        route.host in (None, request["var(txn.name)"])
         and request["path_beg"].startswith(route.path or "/")
         and (route.header is None or route.header.value == request["req.hdr(x-kind)"])
     )
