@@ -30,6 +30,8 @@ def form(pattern: str, meaning: str, longest: int = 255) -> AfterValidator:
 # Strict: a number in quotes or a boolean is an error.
 NonNegative = Annotated[int, Field(strict=True, ge=0)]
 Positive = Annotated[int, Field(strict=True, ge=1)]
+# Python cannot start with less, and a smaller number probably means gigabytes.
+MemoryMegabytes = Annotated[int, Field(strict=True, ge=32)]
 Port = Annotated[int, Field(strict=True, ge=1, le=65535)]
 
 # Names become users, databases, directories, systemd units and HAProxy backends.

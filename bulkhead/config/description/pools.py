@@ -6,7 +6,7 @@ from pydantic import Field, model_validator
 from pydantic_core import PydanticCustomError
 
 from bulkhead.config.description.forms import Command, HeaderName, HeaderValue, HostName, UrlPath
-from bulkhead.config.schema import Model, NonNegative, Port, Positive
+from bulkhead.config.schema import MemoryMegabytes, Model, NonNegative, Port, Positive
 
 
 class Header(Model):
@@ -112,7 +112,7 @@ class HttpPool(_Pool):
         description="A larger request body gets 413. With `null`, only the buffer's file system limits it. A "
         "pool with `buffered: false` and `buffer_chunked: false` has no limit.",
     )
-    memory_megabytes: Positive = Field(
+    memory_megabytes: MemoryMegabytes = Field(
         384,
         description="Limit for one instance of the pool (systemd MemoryMax). Default: it can grow into the "
         "host's [memory ceiling](shared-hosts.md#the-applications-ceiling).",
@@ -135,7 +135,7 @@ class Ssh(Model):
         description="Command of the service that looks up a key's owner and authorizes commands.",
         examples=["[python, manage.py, repository_ssh]"],
     )
-    memory_megabytes: Positive = Field(
+    memory_megabytes: MemoryMegabytes = Field(
         description="Limit for all sessions on a host (systemd MemoryMax). One session may use half of it."
     )
 

@@ -6,7 +6,7 @@ from pydantic import Field, model_validator
 from pydantic_core import PydanticCustomError
 
 from bulkhead.config.description.forms import Command, CronTime
-from bulkhead.config.schema import Model, Positive
+from bulkhead.config.schema import MemoryMegabytes, Model, Positive
 
 
 class Process(Model):
@@ -21,7 +21,7 @@ class Process(Model):
         False,
         description="`true`: exactly one runs in the cluster. If its host fails, another one starts it.",
     )
-    memory_megabytes: Positive = Field(256, description="Limit for one copy (systemd MemoryMax).")
+    memory_megabytes: MemoryMegabytes = Field(256, description="Limit for one copy (systemd MemoryMax).")
     drain_deadline_seconds: Positive = Field(
         60, description="Time for the command to exit after SIGTERM. Then it is killed."
     )
@@ -48,7 +48,7 @@ class Timer(Model):
         description="A run missed while no worker host was up: `catch_up` runs it once, `skip` does not.",
     )
     timeout_seconds: Positive = Field(3600, description="After this time a run is stopped.")
-    memory_megabytes: Positive = Field(256, description="Limit for one run (systemd MemoryMax).")
+    memory_megabytes: MemoryMegabytes = Field(256, description="Limit for one run (systemd MemoryMax).")
 
     @model_validator(mode="after")
     def _has_one_schedule(self) -> "Timer":

@@ -6,7 +6,7 @@ from pydantic import Field, model_validator
 from pydantic_core import PydanticCustomError
 
 from bulkhead.config.description.forms import CronTime, QueueName
-from bulkhead.config.schema import Model, Positive, Text
+from bulkhead.config.schema import MemoryMegabytes, Model, Positive, Text
 
 
 class Queue(Model):
@@ -25,7 +25,7 @@ class Queue(Model):
     drain_deadline_seconds: Positive = Field(
         660, description="Time for a drained worker to finish its tasks."
     )
-    memory_megabytes: Positive = Field(
+    memory_megabytes: MemoryMegabytes = Field(
         384,
         description="Limit for the queue's processes on one worker host. Default: they can grow into the "
         "host's [memory ceiling](shared-hosts.md#the-applications-ceiling).",

@@ -116,6 +116,7 @@ BAD = [
     (("pools", "web", "port"), 70000, "70000", "65535"),
     (("pools", "web", "port"), True, "True", "an integer"),
     (("pools", "web", "workers"), 0, "not 0", "at least 1"),
+    (("pools", "web", "memory_megabytes"), 2, "not 2", "at least 32"),
     (("pools", "web", "threds"), 4, "unknown field threds", "threads"),
     (("pools", "web", "kind"), "udp", "'udp'", "http, tcp"),
     (("pools", "ssh", "listen_port"), ..., "listen_port is missing", "Add it: Port on the public addresses"),
