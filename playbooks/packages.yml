@@ -21,7 +21,7 @@
         names: [g++, gcc, git, libpq-dev, make, nftables, python3-dev, python3-venv, zstd]
         units: []
       app_servers:
-        names: [nginx, haproxy, libpq5, zstd]
+        names: [nginx, haproxy, libpq5, python3-amqp, python3-psycopg2, zstd]
         units: [nginx.service, haproxy.service]
       load_balancers:
         names: [haproxy]

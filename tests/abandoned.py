@@ -16,8 +16,8 @@ from pathlib import Path
 
 import yaml
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import project
+from bulkhead.node.waiting import poll_until
 from tests.forge import STATE, Forge, Person
 from tests.scenario import converge, wait_until
 from tests.storage import AS_THE_APPLICATION

@@ -12,8 +12,8 @@ from functools import cache
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.monitors import first_response, monitors_of
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import load
+from bulkhead.node.waiting import poll_until
 from bulkhead.status.outside import Connection, client_context, public_name
 from scripts.alert_reference import alerts
 from tests.lab_operator import on

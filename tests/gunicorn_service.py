@@ -14,10 +14,10 @@ from typing import Any
 
 import pytest
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.node.application.gates import ACCEPTING, CONSUMER, NEXT, USE_NEXT
-from bulkhead.node.application.private_door import Connection
+from bulkhead.node.http_client import Connection
 from bulkhead.node.release.instances import move
+from bulkhead.node.waiting import poll_until
 
 ROOT = Path(__file__).resolve().parents[1]
 EXAMPLE = ROOT / "molecule/gunicorn/files/example"
@@ -139,7 +139,7 @@ class Pool:
     ) -> tuple[int, dict[str, str], str]:
         """Status, headers and body."""
         where = self.directory / (f"{private}.ready.sock" if private else "web.sock")
-        connection = Connection(str(where), timeout=seconds)
+        connection = Connection(str(where), seconds=seconds)
         try:
             connection.request("GET" if body is None else "POST", path, body, headers or {})
             response = connection.getresponse()

@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 import yaml
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import project
+from bulkhead.node.waiting import poll_until
 from tests.scenario import wait_until
 
 COMMAND_SECONDS = 2400

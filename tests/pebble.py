@@ -19,7 +19,7 @@ from typing import Any
 
 import yaml
 
-from bulkhead.cluster.waiting import poll_until
+from bulkhead.node.waiting import poll_until
 
 DNS_API_PORT = 8055
 LIFETIME_SECONDS = 90 * 86400

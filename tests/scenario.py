@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import project
+from bulkhead.node.waiting import poll_until
 
 CONVERGE_SECONDS = 900
 # `make soak`: many rounds and seeds, large sizes, and cases that another test covers.

@@ -8,8 +8,8 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory
+from bulkhead.node.waiting import poll_until
 
 
 @dataclass(frozen=True)

@@ -24,10 +24,10 @@ from typing import Any, Protocol
 
 from bulkhead.cluster import etcd
 from bulkhead.cluster.etcd import Call, Store
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.errors import Error, RefusedError
 from bulkhead.node.etcd_gateway import decode, encode, end_of
+from bulkhead.node.waiting import poll_until
 
 FILE = "operations.jsonl"
 PREFIX = f"{etcd.PREFIX}ledger/"

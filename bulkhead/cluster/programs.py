@@ -17,10 +17,10 @@ from typing import Any, Protocol
 
 from bulkhead.cluster import archive
 from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Result
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.node.errors import BUSY
 from bulkhead.node.versions import LAUNCHERS
+from bulkhead.node.waiting import poll_until
 
 AS_POSTGRES = "cd / && runuser -u postgres --"
 POLL_SECONDS = 1.0

@@ -7,6 +7,8 @@ import grp
 import os
 from pathlib import Path
 
+PKI = "/etc/bulkhead/pki/"
+
 
 def replace(path: Path, text: str, mode: int = 0o644, group: str | None = None) -> None:
     """Replaces a file atomically: readers see the old or the new content, even after a power failure."""

@@ -16,7 +16,6 @@ from bulkhead.node.processes import capture
 Settings = dict[str, Any]
 LIMIT_SECONDS = 2.5  # for screens
 LIMIT = SimpleNamespace(seconds=LIMIT_SECONDS)  # an operation that acts on the result raises it
-PKI = "/etc/bulkhead/pki/"
 TLS_LOCK = threading.Lock()  # so that parts share one context
 
 
@@ -35,11 +34,9 @@ def output(*command: str) -> str:
 
 @functools.cache
 def tls_context() -> Any:
-    import ssl
+    from bulkhead.node.tls import client_context
 
-    context = ssl.create_default_context(cafile=PKI + "ca.crt")
-    context.load_cert_chain(PKI + "node.crt", PKI + "node.key")
-    return context
+    return client_context()
 
 
 def fetch(
@@ -51,20 +48,19 @@ def fetch(
     share: float = 1.0,
 ) -> bytes:
     """The response of a service on this host. The request uses the host's own certificate."""
-    import http.client
+    from bulkhead.node.http_client import Connection
 
     with TLS_LOCK:
         context = tls_context()
     limit = LIMIT.seconds * share
-    connection = http.client.HTTPSConnection(settings["node_address"], port, timeout=limit, context=context)
+    connection = Connection(settings["node_address"], port, seconds=limit, tls=context)
     try:
-        connection.request("POST" if body is not None else "GET", path, body=body, headers=headers or {})
-        response = connection.getresponse()
-        if response.status == http.client.UNAUTHORIZED:
-            raise LoginError(f"port {port} rejects this user's password")
-        return response.read()
+        response = connection.fetch(path, headers, body)
     except TimeoutError:
         raise RuntimeError(f"no response within {limit:g} s") from None
+    if response.status == 401:
+        raise LoginError(f"port {port} rejects this user's password")
+    return response.body
 
 
 def ask(settings: Settings, port: int, path: str, body: str | None = None) -> Any:

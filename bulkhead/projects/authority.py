@@ -11,7 +11,7 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets_file import SecretsFile, in_clear
 from bulkhead.errors import CancelledError, Error, FailedError, RefusedError
-from bulkhead.node.probing import PKI
+from bulkhead.node.files import PKI
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.projects.files import secrets_path
 

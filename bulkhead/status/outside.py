@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import http.client
 import os
 import ssl
 import time
@@ -14,6 +13,7 @@ from urllib.parse import quote, urldefrag, urljoin
 
 from bulkhead.config.inventory import Inventory, VirtualAddress
 from bulkhead.errors import SettingsError
+from bulkhead.node import http_client
 from bulkhead.node.application import health
 
 ANSWER_TIMEOUT_SECONDS = 3.0
@@ -72,15 +72,13 @@ def _get(inventory: Inventory, address: VirtualAddress, path: str, *, stated: bo
         connection = _connected(inventory, address.address, name)
         # With `Prefer`, the load balancer does not hold the request during a database failover.
         headers = {"Host": host, "User-Agent": "bulkhead-status", "Prefer": "wait=0"}
-        connection.request(
-            "GET", quote(path, safe=punctuation), headers=headers | operator_headers(inventory)
+        response = connection.fetch(
+            quote(path, safe=punctuation), headers | operator_headers(inventory), max_bytes=0
         )
-        response = connection.getresponse()
         code: int | None = response.status
         location = response.headers.get("Location")
         problem = health.problem(response.status, path, host, stated=stated, location=location)
-        connection.close()
-    except (OSError, http.client.HTTPException) as error:
+    except OSError as error:
         code, problem, location = None, _describe_error(error), None
     return Answer(code, round((time.monotonic() - started) * 1000), problem, stated, path, location)
 
@@ -148,7 +146,7 @@ def _chosen_ca() -> str | None:
         ) from None
 
 
-class Connection(http.client.HTTPSConnection):
+class Connection(http_client.Connection):
     """HTTPS to one address under the name that clients use."""
 
     def __init__(
@@ -160,13 +158,7 @@ class Connection(http.client.HTTPSConnection):
         port: int = 443,
         timeout_seconds: float = ANSWER_TIMEOUT_SECONDS,
     ) -> None:
-        super().__init__(address, port, timeout=timeout_seconds, context=context)
-        self.name = name
-        self._tls = context
-
-    def connect(self) -> None:
-        http.client.HTTPConnection.connect(self)
-        self.sock = self._tls.wrap_socket(self.sock, server_hostname=self.name)
+        super().__init__(address, port, seconds=timeout_seconds, tls=context, name=name)
 
 
 def _describe_error(error: BaseException) -> str:

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 import testinfra.host
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory
+from bulkhead.node.waiting import poll_until
 
 testinfra_hosts = ["ansible://load_balancers"]
 

@@ -2,9 +2,9 @@
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.monitors import monitors_of
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.monitoring import targets_of
+from bulkhead.node.waiting import poll_until
 
 
 def test_every_target_is_up(inventory: Inventory) -> None:

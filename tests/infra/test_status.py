@@ -1,6 +1,5 @@
 """Compares `bulkhead status` on a healthy cluster with the cluster's own state. Changes nothing."""
 
-import json
 import subprocess
 from collections.abc import Callable
 from typing import Any
@@ -8,12 +7,9 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.programs import Probe
-from bulkhead.config.inventory import Host, Inventory, VirtualAddress
-from bulkhead.status.facts import parse_node, probe_hosts
-from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.tiers.app_servers.tier import LOGINS
-from bulkhead.status.tiers.catalog import CATALOG
+from bulkhead.config.inventory import Inventory, VirtualAddress
+from bulkhead.status.facts import probe_hosts
+from tests.logins import refused_logins
 
 Fab = Callable[..., subprocess.CompletedProcess[str]]
 
@@ -82,15 +78,6 @@ def test_one_release_runs_everywhere(status: dict[str, Any], inventory: Inventor
             assert list(running) == list(current), f"{row['host']}: {pool}"
 
 
-def logins(connections: Connections, host: Host, environment_file: str) -> HostFacts:
-    """The host's report on the application's logins, using the settings in this file."""
-    settings = {"parts": list(LOGINS.values()), "environment_file": environment_file, "limit_seconds": 10}
-    modules = {tier.login.__name__: tier.login.__module__ for tier in CATALOG if tier.login}
-    request = {"secrets": {}, "modules": modules}
-    result = Probe("node").run(connections, host, json.dumps(settings), secrets=request, seconds=60)
-    return parse_node(host.name, json.loads(result.stdout))
-
-
 def test_wrong_passwords_are_reported_as_refused_logins(inventory: Inventory) -> None:
     """Runs on a host, with a copy of the application's settings that has wrong passwords."""
     if not inventory.hosts("brokers"):
@@ -98,17 +85,15 @@ def test_wrong_passwords_are_reported_as_refused_logins(inventory: Inventory) ->
     host = inventory.hosts("app_servers")[0]
     own = f"/etc/{inventory.application['name']}/environment"
     with Connections() as connections:
-        accepted = logins(connections, host, own)
-        assert (accepted.refused, accepted.unknown) == ({}, {})
+        assert refused_logins(connections, host, own) == {}
         copy = connections.run(host, "mktemp").stdout.strip()
         try:
             connections.run(host, f"""sed 's/_PASSWORD="/&x/' {own} > {copy}""")
-            refused = logins(connections, host, copy)
+            refused = refused_logins(connections, host, copy)
         finally:
             connections.run(host, f"rm {copy}")
-    assert refused.unknown == {}
-    assert "password authentication failed" in refused.refused["database_login"]
-    assert "ACCESS_REFUSED" in refused.refused["broker_login"]
+    assert "password authentication failed" in refused["database_login"]
+    assert "ACCESS_REFUSED" in refused["broker_login"]
 
 
 def test_every_host_reports_its_file_systems(status: dict[str, Any], inventory: Inventory) -> None:

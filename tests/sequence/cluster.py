@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import project
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.containers import Nodes
 from tests.scenario import wait_until
 from tests.sequence.model import Model

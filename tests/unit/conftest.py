@@ -1,10 +1,22 @@
 """Fixtures shared by the unit tests."""
 
+import signal
+
 import pytest
 from clock_fake import Clock
 
-from bulkhead.cluster import waiting
+from bulkhead.node import waiting
 from bulkhead.operations.tiers.load_balancers import failover, handover
+
+
+@pytest.fixture(autouse=True)
+def _signal_handlers():
+    """Programs set handlers for the rest of their process, which later tests would inherit."""
+    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGPIPE, signal.SIGALRM)
+    before = {number: signal.getsignal(number) for number in numbers}
+    yield
+    for number, handler in before.items():
+        signal.signal(number, handler)
 
 
 @pytest.fixture

@@ -23,13 +23,13 @@ from bulkhead.cluster.aws.offer import machine_types, offer
 from bulkhead.cluster.aws.parts import Offer, compare, in_order, parts, settings_of, takeovers
 from bulkhead.cluster.aws.roles import Profile, Role, foreign_profiles
 from bulkhead.cluster.cloud_model import Change, HostKey, Instance, Part, Plan, Say, Site, Target
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.backups import BackupPaths
 from bulkhead.config.cloud import Cloud
 from bulkhead.config.problem import listed
 from bulkhead.errors import FailedError, RefusedError, SettingsError
 from bulkhead.node.aws_first_boot import device_of
 from bulkhead.node.load_balancers.cloud_aws import ROUTED
+from bulkhead.node.waiting import poll_until
 
 # In the order of discovery; removed in reverse.
 KINDS: tuple[Kind, ...] = (

@@ -23,8 +23,8 @@ from botocore.exceptions import (
     TokenRetrievalError,
 )
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
+from bulkhead.node.waiting import poll_until
 
 CONNECT_SECONDS, READ_SECONDS = 5, 30
 # Throttled calls and server errors are retried after a random part of 1, 2, 4 ... 20 s.

@@ -11,8 +11,8 @@ from bulkhead.cluster.aws.kinds import ENVIRONMENT_TAG, Account, Fixed, Resource
 from bulkhead.cluster.aws.machines import Machine, wait_until_running
 from bulkhead.cluster.aws.network import MAIN, Network, Subnet
 from bulkhead.cluster.cloud_model import Part, Target
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import FailedError, RefusedError
+from bulkhead.node.waiting import poll_until
 
 SERVICE = "elbv2"
 LONGEST_NAME = 32

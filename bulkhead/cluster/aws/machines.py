@@ -14,8 +14,8 @@ from bulkhead.cluster.aws.kinds import Account, Fixed, Resource
 from bulkhead.cluster.aws.network import Subnet
 from bulkhead.cluster.aws.roles import Profile
 from bulkhead.cluster.cloud_model import Part
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import FailedError
+from bulkhead.node.waiting import poll_until
 
 START_SECONDS = 300
 DEVICE = "/dev/sdf"  # Linux names the disk differently; the first boot finds it by its number

@@ -1,4 +1,4 @@
-"""A certificate with its chain and its key. The standard library has no parser for them, hence openssl."""
+"""A certificate with its chain and its key."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from pathlib import Path
 
 from bulkhead.node.acme.settings import CA_FILE
 from bulkhead.node.processes import capture
+from bulkhead.node.tls import validity
 
 # Only PEM blocks are kept: in HAProxy's runtime API, whatever follows an empty line is a command.
 BLOCK = re.compile(r"(-----BEGIN ([A-Z ]+)-----\n[A-Za-z0-9+/=]+(?:\n[A-Za-z0-9+/=]+)*\n-----END \2-----)")
@@ -38,8 +39,7 @@ class Certificate:
                 ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(file, password="")
         except ssl.SSLError:
             return None
-        dates = _openssl("x509", "-noout", "-startdate", "-enddate", stdin=chain[0]).stdout.splitlines()
-        not_before, not_after = (ssl.cert_time_to_seconds(line.partition("=")[2]) for line in dates)
+        not_before, not_after = validity(chain[0])
         digest = hashlib.sha1(ssl.PEM_cert_to_DER_cert(chain[0]), usedforsecurity=False)
         return cls(pem, digest.hexdigest().upper(), not_before, not_after)
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import http.client
 import secrets
 import socket
 import ssl
 from collections.abc import Mapping
-from contextlib import closing
 
 from bulkhead.node.acme.settings import Settings
+from bulkhead.node.http_client import Connection, Response
 from bulkhead.node.load_balancers.dns_lookup import resolve
 
 HTTP_PORT, HTTPS_PORT = 80, 443
@@ -56,31 +55,25 @@ def request(settings: Settings, name: str, address: str) -> str | None:
     token = secrets.token_urlsafe()
     path = f"/.well-known/acme-challenge/{token}"
     try:
-        response, body = _get(address, name, path, tls=False)
-        if response.getheader("Location") == f"https://{name}{path}":
-            response, body = _get(address, name, path, tls=True)
-    except (OSError, http.client.HTTPException):
+        response = _get(address, name, path, tls=False)
+        if response.headers["Location"] == f"https://{name}{path}":
+            response = _get(address, name, path, tls=True)
+    except OSError:
         return None
-    if body.strip() != f"{token}.{settings.thumbprint}".encode():
-        if response.getheader(ENVIRONMENT_HEADER):
+    if response.text.strip() != f"{token}.{settings.thumbprint}":
+        if response.headers[ENVIRONMENT_HEADER]:
             return "is a load balancer with another acme_account_key"
         return f"is not this cluster (HTTP {response.status})"
     # A copy of production with the same secrets would pass the challenge, and use up production's limits.
-    if response.getheader(ENVIRONMENT_HEADER, settings.environment) != settings.environment:
+    if response.headers.get(ENVIRONMENT_HEADER, settings.environment) != settings.environment:
         return "is another environment"
     return ""
 
 
-def _get(address: str, name: str, path: str, *, tls: bool) -> tuple[http.client.HTTPResponse, bytes]:
-    with closing(http.client.HTTPConnection(name)) as connection:
-        connection.sock = socket.create_connection(
-            (address, HTTPS_PORT if tls else HTTP_PORT), TIMEOUT_SECONDS
-        )
-        if tls:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            # Like the CA, which follows such a redirect before there is a certificate.
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-            connection.sock = context.wrap_socket(connection.sock, server_hostname=name)
-        connection.request("GET", path, headers={"User-Agent": "bulkhead-acme"})
-        response = connection.getresponse()
-        return response, response.read(1024)
+def _get(address: str, name: str, path: str, *, tls: bool) -> Response:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    # Like the CA, which follows such a redirect before there is a certificate.
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    port = HTTPS_PORT if tls else HTTP_PORT
+    connection = Connection(address, port, seconds=TIMEOUT_SECONDS, tls=context if tls else None, name=name)
+    return connection.fetch(path, {"Host": name, "User-Agent": "bulkhead-acme"}, max_bytes=1024)

@@ -14,10 +14,10 @@ from typing import Any
 
 from bulkhead.node.errors import REFUSED, Refusal
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, encode, end_of
-from bulkhead.node.files import replace
+from bulkhead.node.files import PKI, replace
 from bulkhead.node.object_stores import setup
 from bulkhead.node.object_stores.garage import Garage
-from bulkhead.node.probing import LIMIT, PKI, output
+from bulkhead.node.probing import LIMIT, output
 
 SLOTS = Path("/var/lib/bulkhead/applications")  # a file for each application, with its slot
 SYSTEMD = "/etc/systemd/system"

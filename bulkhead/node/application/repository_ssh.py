@@ -30,6 +30,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NoReturn
 
 from bulkhead.node.errors import Refusal
+from bulkhead.node.waiting import attempts
 
 SETTINGS_FILE = "/etc/bulkhead/repository-ssh/settings.json"
 PROGRAM = "/usr/local/lib/bulkhead/repository-ssh"
@@ -57,8 +58,7 @@ def settings() -> dict[str, Any]:
 
 
 def dial(path: str, kind: socket.SocketKind) -> socket.socket:
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while True:
+    for _ in attempts(seconds=PATIENCE_SECONDS, poll_seconds=0.1):
         link = socket.socket(socket.AF_UNIX, kind)
         link.settimeout(PATIENCE_SECONDS)
         try:
@@ -66,9 +66,7 @@ def dial(path: str, kind: socket.SocketKind) -> socket.socket:
             return link
         except (FileNotFoundError, ConnectionRefusedError, BlockingIOError):
             link.close()
-            if time.monotonic() > deadline:
-                raise Refusal("This server is temporarily unavailable. Try again shortly.") from None
-            time.sleep(0.1)  # retry interval
+    raise Refusal("This server is temporarily unavailable. Try again shortly.")
 
 
 def ask(path: str, **question: Any) -> dict[str, Any]:

@@ -16,11 +16,12 @@ import time
 from typing import Any, Literal
 
 from bulkhead.node.application.command import Command, how_it_ended, program_of
-from bulkhead.node.application.timetable import Timetable, timetable
+from bulkhead.node.application.timetable import timetable
 from bulkhead.node.etcd_gateway import EtcdError
 from bulkhead.node.files import replace
 from bulkhead.node.instance import SUFFIX
 from bulkhead.node.lease import RENEW_SECONDS, Lease, LostError, Members, here, put, unchanged
+from bulkhead.node.waiting import retry
 
 SETTINGS_FILE = f"/etc/bulkhead/release{SUFFIX}.d/timers.json"
 # A call that comes later than this was not caused by the due time: the cluster was down, or the timer is new.
@@ -67,7 +68,7 @@ class Run:
         self._members = members
         self._directory = f"{members.prefix}timers/{entry['name']}/"
         self._lease = Lease(members, f"{self._directory}holder")
-        self._timetable: Timetable = timetable(entry.get("cron"), entry.get("every_seconds"))
+        self._timetable = timetable(entry.get("cron"), entry.get("every_seconds"))
         self._timing = str(entry.get("cron") or entry["every_seconds"])
         waiting = pathlib.Path(os.environ["STATE_DIRECTORY"]) / f"{entry['name']}.waiting"
         # Its unit waits for the end of a pause for a migration. That does not make the run late.
@@ -76,16 +77,16 @@ class Run:
     def run(self) -> int:
         """The command's exit code; 0 if it is not this host's turn."""
         program_of(self._entry["command"], os.environ)
-        deadline = time.monotonic() + LATE_SECONDS
         due = self._timetable.last_due(time.time() - self._paused_seconds)
-        while True:
-            try:
-                record = self._claim(due)
-                break
-            except (OSError, EtcdError) as error:
-                if time.monotonic() > deadline:
-                    sys.exit(f"the command was not run, because etcd does not respond: {error}")
-                time.sleep(RENEW_SECONDS)
+        try:
+            record = retry(
+                lambda: self._claim(due),
+                (OSError, EtcdError),
+                seconds=LATE_SECONDS,
+                poll_seconds=RENEW_SECONDS,
+            )
+        except (OSError, EtcdError) as error:
+            sys.exit(f"the command was not run, because etcd does not respond: {error}")
         if record is None:
             return 0
         try:

@@ -32,11 +32,13 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable
+from operator import not_
 from pathlib import Path
 from typing import Any
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.processes import capture
+from bulkhead.node.waiting import poll_until
 
 UNIT = "rabbitmq-server.service"
 ENVIRONMENT = Path("/etc/rabbitmq/rabbitmq-env.conf")
@@ -156,9 +158,7 @@ def missing() -> str:
 
 def wait_for(condition: Callable[[], str], until: float, pause: float = 2) -> str:
     """Polls until the condition returns no problem. Returns the last problem at the deadline."""
-    while (problem := condition()) and time.monotonic() < until:
-        time.sleep(pause)  # polling interval
-    return problem
+    return poll_until(condition, not_, seconds=until - time.monotonic(), poll_seconds=pause)
 
 
 def restart(seconds: int) -> None:

@@ -30,6 +30,7 @@ import sys
 import threading
 import time
 from collections.abc import Mapping
+from operator import not_
 from pathlib import Path
 from typing import Any
 
@@ -37,6 +38,7 @@ from bulkhead.node.caches.valkey import RefusedError, Seen, SilentError, Stopped
 from bulkhead.node.etcd_gateway import EtcdError
 from bulkhead.node.instance import SUFFIX
 from bulkhead.node.lease import TTL_SECONDS, Lease, LostError, Members
+from bulkhead.node.waiting import poll_until
 
 SETTINGS = "/etc/valkey/member{suffix}.json"
 KEY = "primary"
@@ -226,9 +228,7 @@ def status(valkey: Valkey, members: Members) -> dict[str, Any]:
 
 
 def wait(valkey: Valkey, members: Members, seconds: int) -> int:
-    deadline = time.monotonic() + seconds
-    while (problem := lacking(valkey, members)) and time.monotonic() < deadline:
-        time.sleep(ROUND_SECONDS)  # polling interval
+    problem = poll_until(lambda: lacking(valkey, members), not_, seconds=seconds, poll_seconds=ROUND_SECONDS)
     if not problem:
         return 0
     print(

@@ -25,6 +25,7 @@ from bulkhead.node.database_import.objects import (
     closing_statements,
     reopening_statements,
 )
+from bulkhead.node.waiting import poll_until
 
 CONNECT_SECONDS = 5
 END_SECONDS = 5
@@ -257,11 +258,8 @@ def prefer(connection: Any, name: str, value: str) -> None:
 
 
 def until(condition: Any, seconds: float, what: str = "") -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise Late(what)
-        time.sleep(POLL_SECONDS)  # polling interval
+    if not poll_until(condition, seconds=seconds, poll_seconds=POLL_SECONDS):
+        raise Late(what)
 
 
 def caught_up(out: Side, into: Side, seconds: float) -> float:

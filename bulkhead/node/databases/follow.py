@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import socket
-import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from bulkhead.node.processes import capture
+from bulkhead.node.waiting import attempts
 
 # The same change as Patroni's, from the first address to the second. It skips a file that Patroni has started
 # to write.
@@ -38,10 +38,8 @@ def is_reachable(member: Member) -> bool:
 
 def await_successor(old: Member, others: Sequence[Member], is_primary: Callable[[Member], bool]) -> None:
     """Follows the one of the other standbys that Patroni promotes. Patroni alone chooses it."""
-    deadline = time.monotonic() + FAILOVER_SECONDS
-    while time.monotonic() < deadline:
+    for _ in attempts(seconds=FAILOVER_SECONDS, poll_seconds=POLL_SECONDS):
         if new := next(filter(is_primary, others), None):
             capture(["bash", "-c", FOLLOW, "follow", old["host"], new["host"]])
             print(f"Following {new['name']}, which has replaced {old['name']}", flush=True)
             return
-        time.sleep(POLL_SECONDS)  # polling interval

@@ -41,7 +41,9 @@ from bulkhead.node.databases.shutdown_guard import ShutdownGuard
 from bulkhead.node.databases.wal_guard import MEGABYTE, WalGuard
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode
 from bulkhead.node.files import replace
+from bulkhead.node.http_client import Connection
 from bulkhead.node.processes import capture
+from bulkhead.node.tls import client_context
 
 SETTINGS = Path("/etc/patroni/config.yml")
 STATE = Path(os.environ.get("RUNTIME_DIRECTORY", "/run/postgres-watch")) / "state.json"
@@ -83,7 +85,6 @@ EXPECTED = (
     ValueError,
     LookupError,
     subprocess.SubprocessError,
-    http.client.HTTPException,
     EtcdError,
     psycopg2.Error,
 )
@@ -106,14 +107,9 @@ def has_own_rows(positions: list[Position], leader_timeline: int, history: list[
 
 
 def exchange(address: str, context: ssl.SSLContext, path: str, body: Any, headers: dict[str, str]) -> Any:
-    connection = http.client.HTTPSConnection(address, timeout=ANSWER_SECONDS, context=context)
-    try:
-        method = "GET" if body is None else "POST"
-        connection.request(method, path, None if body is None else json.dumps(body), headers)
-        response = connection.getresponse()
-        text = response.read().decode()
-    finally:
-        connection.close()
+    connection = Connection(address, seconds=ANSWER_SECONDS, tls=context)
+    response = connection.fetch(path, headers, None if body is None else json.dumps(body))
+    text = response.text
     # Patroni describes a member that does not serve with status 503 and JSON; a refusal is plain text.
     if text.startswith(("{", "[")):
         return json.loads(text)
@@ -135,9 +131,7 @@ class Patroni:
     @cached_property
     def _context(self) -> ssl.SSLContext:
         control = self.settings["ctl"]
-        context = ssl.create_default_context(cafile=control["cacert"])
-        context.load_cert_chain(control["certfile"], control["keyfile"])
-        return context
+        return client_context(control["cacert"], (control["certfile"], control["keyfile"]))
 
     def ask(self, path: str, body: Any = None) -> Any:
         login = "{username}:{password}".format_map(self.settings["ctl"]["authentication"])

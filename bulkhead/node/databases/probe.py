@@ -9,7 +9,8 @@ import pathlib
 import subprocess
 from typing import Any
 
-from bulkhead.node.probing import LIMIT, PKI, LoginError, Settings, ask, fetch, output
+from bulkhead.node.files import PKI
+from bulkhead.node.probing import LIMIT, LoginError, Settings, ask, fetch, output
 
 LEDGER = "/bulkhead/ledger/"
 LEDGER_PAGE = 100  # entries

@@ -25,6 +25,7 @@ from bulkhead.node.filers.claim import Claim, Member, StaleError
 from bulkhead.node.filers.state import INCONSISTENT, PRIMARY, FilerState
 from bulkhead.node.lease import Members, put, unchanged
 from bulkhead.node.processes import capture
+from bulkhead.node.waiting import attempts
 
 _ROUND_SECONDS = 1.0
 _RETRY_SECONDS = 0.2
@@ -165,15 +166,14 @@ def _fence(store: _Store, member: Member) -> int:
 def _take_over(store: _Store, member: Member, *, dry_run: bool, accept_data_loss: bool) -> None:
     if capture(["systemctl", "is-active", "filer-watch.service"]).returncode:
         raise Refusal("its filer-watch.service is not running")
-    deadline, problem = time.monotonic() + _ETCD_SECONDS, "the claim keeps changing"
-    while time.monotonic() < deadline:
+    problem = "the claim keeps changing"
+    for _ in attempts(seconds=_ETCD_SECONDS, poll_seconds=_RETRY_SECONDS):  # until etcd has a leader again
         try:
             claim = member.taken_over(store.read(), state.read(), accept_data_loss=accept_data_loss)
             if dry_run or store.swap(claim):
                 break
         except _UNAVAILABLE as error:
             problem = str(error)
-        time.sleep(_RETRY_SECONDS)  # until etcd has a leader again
     else:
         raise Refusal(f"it cannot claim the volume in etcd: {problem}")
     if accept_data_loss and not dry_run and state.read().disk == state.OUTDATED:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import http.client
 from collections.abc import Callable, Collection, Mapping
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from html.parser import HTMLParser
 from urllib.parse import quote, urljoin, urlsplit
+
+from bulkhead.node.http_client import Connection
 
 MAX_REDIRECTS = 10
 MAX_PAGE_BYTES = 2_000_000
@@ -29,7 +30,7 @@ class Browser:
     def __init__(
         self,
         names: Collection[str],
-        connect: Callable[[str], http.client.HTTPConnection],
+        connect: Callable[[str], Connection],
         headers: Mapping[str, str] | None = None,
     ) -> None:
         self._names, self._connect = names, connect
@@ -51,7 +52,7 @@ class Browser:
                 url = urljoin(url, location)
                 if not self.is_own(url):
                     return Page(url, status, f"redirects to {shown(url)}")
-        except (OSError, ValueError, http.client.HTTPException) as error:
+        except (OSError, ValueError) as error:
             return Page(url, 0, f"has no valid response ({type(error).__name__})")
         return Page(url, status, LOOP)
 
@@ -61,16 +62,13 @@ class Browser:
             (parts.path or "/") + (f"?{parts.query}" if parts.query else ""), safe="%/?&=:;,+@!$'()*"
         )
         cookies = {"Cookie": "; ".join(self._cookies.values())} if self._cookies else {}
-        with closing(self._connect(str(parts.hostname))) as connection:
-            connection.request("GET", target, headers={**self._headers, **cookies, "Host": parts.netloc})
-            response = connection.getresponse()
-            for cookie in response.headers.get_all("Set-Cookie", ()):
-                self._cookies[cookie.partition("=")[0]] = cookie.partition(";")[0]
-            kind = response.headers.get_content_type()
-            # A stream never ends. Other bodies are read, or the load balancer would log an aborted request.
-            body = b"" if kind == "text/event-stream" else response.read(MAX_PAGE_BYTES)
-            location = response.getheader("Location") if 300 <= response.status < 400 else None
-            return response.status, location, body.decode(errors="replace") if kind == "text/html" else ""
+        headers = {**self._headers, **cookies, "Host": parts.netloc}
+        response = self._connect(str(parts.hostname)).fetch(target, headers, max_bytes=MAX_PAGE_BYTES)
+        for cookie in response.headers.get_all("Set-Cookie", ()):
+            self._cookies[cookie.partition("=")[0]] = cookie.partition(";")[0]
+        location = response.headers["Location"] if 300 <= response.status < 400 else None
+        is_html = response.headers.get_content_type() == "text/html"
+        return response.status, location, response.text if is_html else ""
 
 
 def shown(url: str) -> str:

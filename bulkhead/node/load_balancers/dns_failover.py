@@ -6,18 +6,18 @@ changes nothing. The first host that can reach the provider applies it. Settings
 
 from __future__ import annotations
 
-import http.client
 import json
 import sys
 import threading
 import time
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any, NoReturn
 
 from bulkhead.node.files import replace
+from bulkhead.node.http_client import Connection
 from bulkhead.node.load_balancers.dns_records import Schedule, Verdicts, reconcile
 from bulkhead.node.load_balancers.hooks import run_hook
 from bulkhead.node.load_balancers.probe import DNS_STATE
@@ -39,14 +39,12 @@ _BLOCKED = (
 
 def check(address: str, path: str) -> str:
     try:
-        with closing(http.client.HTTPConnection(address, 80, timeout=RESPONSE_SECONDS)) as connection:
-            connection.request("GET", path)
-            response = connection.getresponse()
-            if response.status == http.client.OK:
-                return UP
-            return DRAINED if response.read(100).strip() == DRAINED.encode() else DOWN
-    except (OSError, http.client.HTTPException):
+        response = Connection(address, 80, seconds=RESPONSE_SECONDS).fetch(path, max_bytes=100)
+    except OSError:
         return DOWN
+    if response.status == HTTPStatus.OK:
+        return UP
+    return DRAINED if response.text.strip() == DRAINED else DOWN
 
 
 def majority(ballots: Collection[Verdicts], hosts: Collection[str]) -> dict[str, bool]:

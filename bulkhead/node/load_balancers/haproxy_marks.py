@@ -11,10 +11,10 @@ import argparse
 import json
 import re
 import socket
-import ssl
 import sys
 import time
 from collections.abc import Callable, Collection, Iterable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,8 @@ from bulkhead.node.load_balancers.haproxy_socket import (
     read_all,
 )
 from bulkhead.node.processes import capture
+from bulkhead.node.tls import client_context
+from bulkhead.node.waiting import retry
 
 SETTINGS = Path("/etc/haproxy/bulkhead.json")
 CONFIGURATION = Path("/etc/haproxy/haproxy.cfg")
@@ -206,10 +208,7 @@ def chosen(state: State, names: Iterable[str]) -> list[str]:
 
 def ask_peer(peer: dict[str, Any], settings: dict[str, Any]) -> State:
     """Query the other load balancer's read-only runtime API."""
-    context = ssl.create_default_context(cafile=settings["authority"])
-    # An operator's CA may lack extensions that Python's strict mode requires. HAProxy accepts it too.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    context.load_cert_chain(settings["certificate"], settings["key"])
+    context = client_context(settings["authority"], (settings["certificate"], settings["key"]))
     address = (peer["address"], peer["port"])
     deadline = time.monotonic() + PEER_ANSWER_SECONDS
     with (
@@ -322,15 +321,12 @@ def _set_variable(name: str, suffix: str, expression: str) -> None:
 
 def wait_while_starting(seconds: float = 10) -> State:
     """Return the live state; wait if HAProxy is still starting."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            return parse(ask(ADMIN_SOCKET, "show servers state"))
-        except NotRunningError:
-            unit = capture(["systemctl", "is-active", "haproxy"]).stdout.strip()
-            if unit in ("inactive", "failed") or time.monotonic() > deadline:
-                raise
-            time.sleep(0.1)
+
+    def is_starting(_error: Exception) -> bool:
+        return capture(["systemctl", "is-active", "haproxy"]).stdout.strip() not in ("inactive", "failed")
+
+    show_state = partial(ask, ADMIN_SOCKET, "show servers state")
+    return parse(retry(show_state, NotRunningError, seconds=seconds, poll_seconds=0.1, only_if=is_starting))
 
 
 def show(state: State) -> None:

@@ -55,11 +55,9 @@ def haproxy(_settings: Settings) -> dict[str, str]:
 
 def alive(_settings: Settings) -> int:
     """Repeats keepalived's check that HAProxy responds. Returns the HTTP status."""
-    import http.client
+    from bulkhead.node.http_client import Connection
 
-    connection = http.client.HTTPConnection("127.0.0.1", 8405, timeout=LIMIT.seconds)
-    connection.request("GET", "/alive")
-    return connection.getresponse().status
+    return Connection("127.0.0.1", 8405, seconds=LIMIT.seconds).fetch("/alive").status
 
 
 def traffic(_settings: Settings) -> Any:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import http.client
-import socket
 import ssl
 import time
 from collections.abc import Iterator, Mapping
@@ -15,11 +13,13 @@ from bulkhead.node.application.process import RUNS
 from bulkhead.node.brokers.login import broker_login
 from bulkhead.node.caches.login import cache_login
 from bulkhead.node.databases.login import database_login
+from bulkhead.node.files import PKI
+from bulkhead.node.http_client import Connection
 from bulkhead.node.load_balancers.dns_lookup import may_resolve_to
 from bulkhead.node.load_balancers.probe import dns_failover
 from bulkhead.node.metrics.gauges import Sample, gauge
 from bulkhead.node.object_stores.login import uploads_login
-from bulkhead.node.probing import PKI, Settings
+from bulkhead.node.probing import Settings
 from bulkhead.node.release import host
 from bulkhead.node.release.listing import listing
 
@@ -138,16 +138,10 @@ def _status(address: str, path: str, context: ssl.SSLContext, settings: Settings
     name = settings["public_name"] or address
     headers = {"Host": health.host_header(name), "User-Agent": "bulkhead-metrics"}
     headers |= settings.get("headers", {}) | ({"Cookie": COOKIES.header} if COOKIES.header else {})
-    connection = http.client.HTTPConnection(name)
+    connection = Connection(address, settings["port"], seconds=ENDPOINT_SECONDS, tls=context, name=name)
     try:
-        with socket.create_connection((address, settings["port"]), ENDPOINT_SECONDS) as plain:
-            connection.sock = context.wrap_socket(plain, server_hostname=name)
-        connection.request("GET", path, headers=headers)
-        response = connection.getresponse()
-        response.read(1 << 20)  # HAProxy would log an aborted request
-        COOKIES.update(response.status, response.getheaders())
-        return response.status
-    except (OSError, http.client.HTTPException):
+        response = connection.fetch(path, headers, max_bytes=1 << 20)
+    except OSError:
         return None
-    finally:
-        connection.close()
+    COOKIES.update(response.status, response.headers.items())
+    return response.status

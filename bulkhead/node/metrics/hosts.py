@@ -7,7 +7,6 @@ import glob
 import ipaddress
 import os
 import shutil
-import ssl
 import time
 from collections.abc import Iterator
 
@@ -20,7 +19,7 @@ from bulkhead.node.metrics.gauges import Sample, gauge
 from bulkhead.node.object_stores import probe as garage
 from bulkhead.node.probes import node
 from bulkhead.node.probing import Settings
-from bulkhead.node.processes import capture
+from bulkhead.node.tls import validity
 from bulkhead.node.updates import APT_STATE, is_restartable, outdated_units, pending, reboot_reasons
 
 # The service starts during a boot or a converge, which apt would slow down.
@@ -50,10 +49,8 @@ def certificates(settings: Settings) -> Iterator[Sample]:
 
 @functools.lru_cache(maxsize=32)
 def _validity(certificate: str) -> tuple[float, float]:
-    """The expiry and the start. The standard library has no parser for certificates."""
-    command = ["openssl", "x509", "-noout", "-enddate", "-startdate"]
-    output = capture(command, input=certificate, check=True).stdout
-    expiry, start = (ssl.cert_time_to_seconds(line.partition("=")[2]) for line in output.splitlines())
+    """The expiry, and then the start."""
+    start, expiry = validity(certificate)
     return expiry, start
 
 

@@ -12,8 +12,9 @@ from typing import Any
 
 from bulkhead.node.databases import probe
 from bulkhead.node.etcd_gateway import Gateway, decode, encode, end_of
+from bulkhead.node.files import PKI
 from bulkhead.node.metrics.gauges import Sample, gauge
-from bulkhead.node.probing import LIMIT, PKI, Settings
+from bulkhead.node.probing import LIMIT, Settings
 
 LOCK = "/bulkhead/lock"
 RECENT = 20  # operations

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import http.client
 import json
-import socket
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
+from bulkhead.node.http_client import Connection
 from bulkhead.node.instance import SUFFIX
 
 SETTINGS = Path(f"/etc/garage/member{SUFFIX}.json")
@@ -55,17 +55,9 @@ class Garage:
         self._seconds = seconds
 
     def _request(self, path: str, body: object, headers: dict[str, str]) -> tuple[int, bytes]:
-        connection = http.client.HTTPConnection("localhost")
-        with socket.socket(socket.AF_UNIX) as connection.sock:
-            connection.sock.settimeout(self._seconds)
-            connection.sock.connect(SOCKET)
-            method, data = ("GET", None) if body is None else ("POST", json.dumps(body))
-            try:
-                connection.request(method, path, data, headers)
-                response = connection.getresponse()
-                return response.status, response.read()
-            except http.client.HTTPException as error:
-                raise GarageError(f"{path}: {error}") from None
+        data = None if body is None else json.dumps(body)
+        response = Connection(SOCKET, seconds=self._seconds).fetch(path, headers, data)
+        return response.status, response.body
 
     def has_quorum(self) -> bool:
         """Garage's health check ignores a lowered quorum."""

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import socket
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
+from bulkhead.node import waiting
 from bulkhead.node.errors import Refusal
 from bulkhead.node.object_stores.bucket import LOCAL_PORT, Bucket
 from bulkhead.node.object_stores.garage import BUCKET, Garage, GarageError
-from bulkhead.node.object_stores.login import bucket_status
+from bulkhead.node.object_stores.login import bucket_refusal
 
 T = TypeVar("T")
 KEY_NAME = "application"
@@ -22,14 +22,7 @@ _COPY_SECONDS = 3600
 
 
 def retry(action: Callable[[], T], seconds: float = WAIT_SECONDS) -> T:
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            return action()
-        except OSError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(1)  # poll interval
+    return waiting.retry(action, OSError, seconds=seconds, poll_seconds=1)
 
 
 def identity(garage: Garage) -> dict[str, Any]:
@@ -150,6 +143,6 @@ def verify(garage: Garage) -> None:
     bucket = garage.call("GetBucketInfo", globalAlias=garage.bucket)
     if garage.key["id"] not in _allowed(bucket) or bucket["websiteAccess"] != garage.published:
         raise GarageError("the bucket's permissions differ from the inventory")
-    with socket.create_connection(("127.0.0.1", LOCAL_PORT), timeout=30) as server:
-        if (status := bucket_status(server, **garage.key)) != "200":
-            raise GarageError(f"the application's key gets status {status}")
+    url = f"http://127.0.0.1:{LOCAL_PORT}/{garage.bucket}"
+    if reason := bucket_refusal(url, garage.key["id"], garage.key["secret"], seconds=30):
+        raise GarageError(f"the application cannot log in: {reason}")

@@ -10,11 +10,12 @@ import threading
 import time
 from collections.abc import Callable
 from functools import partial
-from http.client import OK, HTTPException, HTTPSConnection
+from http.client import OK
 
+from bulkhead.node.http_client import Connection
 from bulkhead.node.object_stores.garage import ALONE, BUCKET, DATA, RPC_PORT, Garage, is_full
-from bulkhead.node.probing import tls_context
 from bulkhead.node.processes import capture
+from bulkhead.node.tls import client_context
 
 PROXY_PORT = 3902
 PROXY_SOCKET = "/run/garage-proxy/admin.sock"
@@ -43,24 +44,21 @@ class Link:
         self.status = 0  # without a response
         self.free_bytes: int | None = None
         self.responded_at = self.next_reconnect = 0.0
-        self._connection: HTTPSConnection | None = None
+        self._connection: Connection | None = None
 
     def poll(self) -> bool:
         """Returns False if the host is silent. One that refuses the connection is alive."""
         if self._connection is None:
-            tls_context.cache_clear()  # the certificate may have been renewed
-            self._connection = HTTPSConnection(
-                self.address, PROXY_PORT, timeout=SILENT_SECONDS, context=tls_context()
+            # With a new context, because the certificate may have been renewed.
+            self._connection = Connection(
+                self.address, PROXY_PORT, seconds=SILENT_SECONDS, tls=client_context()
             )
         try:
-            self._connection.request("GET", "/health")
-            response = self._connection.getresponse()
-            response.read()
-        except (OSError, HTTPException) as error:
-            self._connection.close()
+            response = self._connection.fetch("/health", keep_alive=True)
+        except OSError as error:
             self.status, self.free_bytes, self._connection = 0, None, None
-            return not isinstance(error, TimeoutError) and getattr(error, "errno", 0) != errno.EHOSTUNREACH
-        free = response.getheader("X-Free-Bytes")
+            return not isinstance(error, TimeoutError) and error.errno != errno.EHOSTUNREACH
+        free = response.headers["X-Free-Bytes"]
         self.status, self.free_bytes = response.status, int(free) if free else None
         self.responded_at = time.monotonic()
         return True

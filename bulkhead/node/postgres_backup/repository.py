@@ -15,6 +15,7 @@ from typing import Any
 
 from bulkhead.node.postgres_backup.plan import Backup, Kind, backup_of, expired
 from bulkhead.node.processes import capture
+from bulkhead.node.waiting import retry
 
 PGBACKREST = "/usr/bin/pgbackrest"
 SETTINGS = Path("/etc/pgbackrest/pgbackrest.conf")
@@ -85,18 +86,16 @@ class Repository:
         """
         # With the limit of the queue, archive-push would drop a file and report success while much WAL waits.
         other = re.compile(rf"repo(?!{self.number}-)\d+-|archive-push-queue-max")
-        deadline = time.monotonic() + ANSWER_SECONDS
         with tempfile.NamedTemporaryFile("w", prefix="pgbackrest-") as file:
             file.writelines(line for line in SETTINGS.read_text().splitlines(True) if not other.match(line))
             file.flush()
-            while True:
-                try:
-                    _run(PGBACKREST, f"--config={file.name}", f"--stanza={self.stanza}", *arguments)
-                    return
-                except BackupError as error:
-                    if LOCKED not in str(error) or time.monotonic() > deadline:
-                        raise
-                time.sleep(LOCK_POLL_SECONDS)  # pgBackRest cannot wait for a lock
+            retry(
+                lambda: _run(PGBACKREST, f"--config={file.name}", f"--stanza={self.stanza}", *arguments),
+                BackupError,
+                seconds=ANSWER_SECONDS,
+                poll_seconds=LOCK_POLL_SECONDS,
+                only_if=lambda error: LOCKED in str(error),  # pgBackRest cannot wait for a lock
+            )
 
     def info(self) -> dict[str, Any]:
         """The stanza's entry of `pgbackrest info --output=json`."""

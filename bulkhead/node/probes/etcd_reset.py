@@ -20,8 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.node.etcd_gateway import EtcdError, Gateway
-from bulkhead.node.files import replace
-from bulkhead.node.probing import PKI
+from bulkhead.node.files import PKI, replace
 
 # In /run, so that a reboot removes them too.
 DIRECTORY = Path("/run/bulkhead-etcd-reset")

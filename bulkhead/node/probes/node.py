@@ -27,9 +27,9 @@ import urllib.parse
 from typing import Any
 
 from bulkhead.node.disks.budget import DISK_STATE, reserve_bytes
-from bulkhead.node.files import replace
+from bulkhead.node.files import PKI, replace
 from bulkhead.node.launch import CONVERGED, INSTALLED
-from bulkhead.node.probing import LIMIT, PKI, Settings, output
+from bulkhead.node.probing import LIMIT, Settings, output
 
 APT_SECONDS = 1.0  # the wait for a new count of updates
 # Usage samples of each file system. They are in memory, so a full disk does not affect them.

@@ -8,60 +8,42 @@ With "pages": {URL: port} and the site's "names" instead of "asks", it follows r
 and prints {URL: [the last URL, status, problem]}.
 """
 
-import functools
-import http.client
 import json
-import ssl
 import sys
 import time
 from typing import Any
 
+from bulkhead.node.http_client import Connection
 from bulkhead.node.load_balancers.browser import Browser
+from bulkhead.node.probing import tls_context
 
-PKI = "/etc/bulkhead/pki/"
 TIMEOUT_SECONDS = 10
 # Gunicorn's workers name their release in responses to probes (application/gunicorn_worker.py).
 HEADERS = {"X-Forwarded-Proto": "https", "X-Bulkhead-Probe": "1", "Connection": "close"}
 
 
-@functools.cache
-def client_context() -> ssl.SSLContext:
-    context = ssl.create_default_context(cafile=PKI + "ca.crt")
-    # An operator's CA may lack extensions that Python's strict mode requires. HAProxy accepts it too.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    context.load_cert_chain(PKI + "node.crt", PKI + "node.key")
-    return context
-
-
-class Connection(http.client.HTTPConnection):
-    def __init__(self, order: dict[str, Any], port: int) -> None:
-        super().__init__(order["address"], port, timeout=TIMEOUT_SECONDS)
-        self._server, self._tls = order["server"], client_context()
-
-    def connect(self) -> None:
-        super().connect()
-        self.sock = self._tls.wrap_socket(self.sock, server_hostname=self._server)
+def connect(order: dict[str, Any], port: int) -> Connection:
+    return Connection(
+        order["address"], port, seconds=TIMEOUT_SECONDS, tls=tls_context(), name=order["server"]
+    )
 
 
 def visit(order: dict[str, Any], url: str, port: int) -> list[Any]:
-    page = Browser(order["names"], lambda _name: Connection(order, port), HEADERS).open(url)
+    page = Browser(order["names"], lambda _name: connect(order, port), HEADERS).open(url)
     return [page.url, page.status, page.problem]
 
 
 def ask(order: dict[str, Any], port: int, path: str) -> list[Any]:
-    connection = Connection(order, port)
+    connection = connect(order, port)
     started = time.monotonic()
     try:
-        connection.request("GET", path, headers={"Host": order["host"], **HEADERS})
-        response = connection.getresponse()
-        text = response.read(300).decode("utf-8", "replace").strip()
-        release = response.headers.get("X-Bulkhead-Release") or response.headers.get("X-Release", "")
-        result = [response.status, release, response.headers.get("Location")]
-    except (OSError, http.client.HTTPException) as error:
+        response = connection.fetch(path, {"Host": order["host"], **HEADERS}, max_bytes=300)
+        text = response.text.strip()
+        release = response.headers["X-Bulkhead-Release"] or response.headers.get("X-Release", "")
+        result = [response.status, release, response.headers["Location"]]
+    except OSError as error:
         text = str(error) or type(error).__name__
         result = [None, "", None]
-    finally:
-        connection.close()
     return [port, path, result[0], round((time.monotonic() - started) * 1000), result[1], text, result[2]]
 
 

@@ -9,12 +9,12 @@ import contextlib
 import io
 import os
 import sys
-import time
 
 import psycopg2
 import yaml
 
 from bulkhead.node.databases.postgres_watch import SETTINGS, Patroni
+from bulkhead.node.waiting import attempts
 
 FINISH_SECONDS = 1.0  # for running transactions, such as those of tasks; all other clients wait meanwhile
 POLL_SECONDS = 0.05
@@ -26,15 +26,13 @@ WORKING = """
 
 
 def let_work_finish() -> None:
-    deadline = time.monotonic() + FINISH_SECONDS
     with contextlib.closing(psycopg2.connect(host="/run/postgresql", dbname="postgres")) as session:
         session.autocommit = True
         cursor = session.cursor()
-        while time.monotonic() < deadline:
+        for _ in attempts(seconds=FINISH_SECONDS, poll_seconds=POLL_SECONDS):
             cursor.execute(WORKING)
             if cursor.fetchone() == (0,):
                 return
-            time.sleep(POLL_SECONDS)  # polling interval
 
 
 def request(patroni: Patroni, candidate: str) -> io.FileIO:
@@ -73,14 +71,12 @@ def switch(candidate: str, seconds: float) -> str:
         return "it is no longer in the cluster"
     let_work_finish()
     pipe = restart(patroni) if candidate == patroni.name else request(patroni, candidate)
-    deadline = time.monotonic() + seconds
-    while not patroni.is_primary(members[candidate]):
+    for _ in attempts(seconds=seconds, poll_seconds=POLL_SECONDS):
+        if patroni.is_primary(members[candidate]):
+            return ""
         if refusal := pipe.read():
             return refusal.decode()
-        if time.monotonic() > deadline:
-            return f"it is not the primary after {seconds:g} s"
-        time.sleep(POLL_SECONDS)  # polling interval
-    return ""
+    return f"it is not the primary after {seconds:g} s"
 
 
 def main(_request: object) -> None:

@@ -22,6 +22,7 @@ from bulkhead.node.release import host, marks, rollout, settings, transfer
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.marks import APPLIED, PENDING, DeployMark
 from bulkhead.node.release.switch import settle, switch
+from bulkhead.node.waiting import poll_until
 
 PEERS_FILE = Path(f"/etc/bulkhead/release-peers{SUFFIX}.json")
 POLL_SECONDS = 2
@@ -120,9 +121,8 @@ def respond(request: str, stream: io.BufferedIOBase) -> None:
 
 def check_at_start(node: ApplicationHost, group: PeerGroup) -> None:
     is_booting = bool(node.current and group.others and not host.running(node))
-    deadline = time.monotonic() + BOOT_SECONDS * is_booting
-    while not (mark := poll(group, POLLED_PEERS_AT_START)) and time.monotonic() < deadline:
-        time.sleep(1)  # polling interval
+    seconds = BOOT_SECONDS if is_booting else 0
+    mark = poll_until(lambda: poll(group, POLLED_PEERS_AT_START), seconds=seconds, poll_seconds=1)
     if not node.current and not marks.load(node, APPLIED):
         # A new machine. A mark with its name is for its predecessor.
         marks.save(node, APPLIED, mark or marks.NO_MARK)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
@@ -12,6 +11,7 @@ from bulkhead.node.files import replace, sync_directory
 from bulkhead.node.release import host, services, systemd
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import Process, Service
+from bulkhead.node.waiting import attempts
 
 CLOSE_SECONDS = 5  # then an instance whose gate is still open is stopped
 
@@ -120,13 +120,12 @@ def hand_over(node: ApplicationHost, wanted: Sequence[Service], instance: str) -
     """Waits until this instance takes the work, and no other does. Call it after opening its gate."""
     services.wait_accepting(wanted, instance)
     others = _others(node, wanted, instance, stopping=False)
-    deadline = time.monotonic() + CLOSE_SECONDS
     still_open = [(service, other) for service, other in others if service.has_gate]
-    while True:
-        still_open = [(service, other) for service, other in still_open if service.is_accepting(other)]
-        if not still_open or time.monotonic() > deadline:
+    for _ in attempts(seconds=CLOSE_SECONDS, poll_seconds=services.GATE_POLL_SECONDS):
+        if not (
+            still_open := [(service, other) for service, other in still_open if service.is_accepting(other)]
+        ):
             break
-        time.sleep(services.GATE_POLL_SECONDS)  # polling interval
     ungated = [(service, other) for service, other in others if service.competes]
     if units := [service.unit(other) for service, other in (*still_open, *ungated)]:
         systemd.systemctl("stop", "--no-block", *units)

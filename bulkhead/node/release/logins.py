@@ -19,6 +19,7 @@ from bulkhead.node.errors import Refusal
 from bulkhead.node.release import settings, systemd
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import Pool
+from bulkhead.node.waiting import attempts
 
 VARIABLE = "DATABASE_USER"
 POLL_SECONDS = 1
@@ -37,16 +38,15 @@ def require_current(node: ApplicationHost, login: str, seconds: float) -> None:
     """Raises Refusal if a settings file lacks this login, or if a process uses another one for that long."""
     if read(node.environment_file).get(VARIABLE) != login or not settings.is_installed(node):
         raise Refusal(f"the application's settings do not have the login {login} yet")
-    deadline = time.monotonic() + seconds
-    while stale := [process for process in _processes(node) if _is_stale(node, process, login)]:
-        if time.monotonic() >= deadline:
-            pids = {process.unit: process.pid for process in reversed(stale)}
-            names = ", ".join(f"{unit} (pid {pid})" for unit, pid in sorted(pids.items()))
-            raise Refusal(
-                f"the old logins stay valid, because these processes still use them: {names}. "
-                "Let them finish or stop them, then run `bulkhead converge` again"
-            )
-        time.sleep(POLL_SECONDS)  # poll interval
+    for _ in attempts(seconds=seconds, poll_seconds=POLL_SECONDS):
+        if not (stale := [process for process in _processes(node) if _is_stale(node, process, login)]):
+            return
+    pids = {process.unit: process.pid for process in reversed(stale)}
+    names = ", ".join(f"{unit} (pid {pid})" for unit, pid in sorted(pids.items()))
+    raise Refusal(
+        f"the old logins stay valid, because these processes still use them: {names}. "
+        "Let them finish or stop them, then run `bulkhead converge` again"
+    )
 
 
 def _is_stale(node: ApplicationHost, process: Process, login: str) -> bool:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterable
+from functools import partial
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import host, rollout, services, systemd
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import Pool
+from bulkhead.node.waiting import retry
 
 LOAD_BALANCERS_SECONDS = 6  # for their health checks to mark a server up, which this host cannot observe
 SOCKETS_SECONDS = 30
@@ -59,15 +61,8 @@ def restart(node: ApplicationHost) -> None:
     systemd.systemctl("start", *next(iter(pools.values())).role["front"])
     # A connection between stop and start wakes the unit of the socket's own name, and the socket refuses to
     # start beside it. That lasts milliseconds, so try again.
-    deadline = time.monotonic() + SOCKETS_SECONDS
-    while True:
-        try:
-            systemd.systemctl("start", *pools)
-            break
-        except Refusal:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(systemd.POLL_SECONDS)  # retry interval
+    start = partial(systemd.systemctl, "start", *pools)
+    retry(start, Refusal, seconds=SOCKETS_SECONDS, poll_seconds=systemd.POLL_SECONDS)
     services.wait_accepting(node.pools, release)
     # The next host's turn comes when this program exits, and load balancers must never see both as down.
     time.sleep(LOAD_BALANCERS_SECONDS)

@@ -13,6 +13,7 @@ from subprocess import DEVNULL
 from bulkhead.node.application.memory_use import DROP_IN
 from bulkhead.node.release import host, layers, slices, static, systemd
 from bulkhead.node.release.host import ApplicationHost
+from bulkhead.node.waiting import attempts
 
 POOL_UNIT = "# Managed by the role gunicorn."  # the header of the role's files; others are left alone
 WORKER_UNITS = ("# Managed by the role celery.", "# Managed by the role processes.")
@@ -131,9 +132,7 @@ def forget_services(node: ApplicationHost) -> bool:
 
 def _wait_for_runs(services: Collection[str]) -> None:
     """A run that has just started is about to fail for lack of its settings. A longer one continues."""
-    deadline = time.monotonic() + RUN_SECONDS
-    while time.monotonic() < deadline:
+    for _ in attempts(seconds=RUN_SECONDS, poll_seconds=systemd.POLL_SECONDS):
         states = {unit["ActiveState"] for unit in systemd.shown(services, "ActiveState").values()}
         if states <= {"inactive", "failed"}:
             return
-        time.sleep(systemd.POLL_SECONDS)  # polling interval

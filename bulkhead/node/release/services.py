@@ -13,6 +13,7 @@ from typing import Any
 from bulkhead.node.application.gates import ACCEPTING, CONSUMES, LOADED
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import journal, systemd
+from bulkhead.node.waiting import attempts
 
 # The parts of a host that a deploy switches at different times.
 WORKERS, POOLS = PARTS = ("workers", "pools")
@@ -79,9 +80,9 @@ class Pool(Service):
         if properties["ActiveState"] != "active":
             return super().ask_ready(release, properties)
         # Most calls of this program need no HTTP, and importing it would dominate their run time.
-        from bulkhead.node.application.private_door import ask
+        from bulkhead.node.application import readiness
 
-        return ask(self.role, f"{self.runtime}@{release}.ready.sock")
+        return readiness.check(self.role, f"{self.runtime}@{release}.ready.sock")
 
     def is_accepting(self, release: str) -> bool:
         return pathlib.Path(f"{self.runtime}@{release}/{ACCEPTING}").exists()
@@ -197,15 +198,12 @@ def wait_ready(services: Iterable[Service], release: str, *, only_loaded: bool =
 
 def wait_accepting(services: Iterable[Service], release: str) -> None:
     """Waits until each pool accepts on its shared socket, and each queue's worker consumes."""
-    deadline = time.monotonic() + ACCEPT_SECONDS
-    for service in services:
-        while not service.is_accepting(release):
-            if time.monotonic() > deadline:
-                raise Refusal(
-                    f"{service.unit(release)}: release {release} is ready, but takes no work\n"
-                    f"{journal.last_output(service.unit(release))}"
-                )
-            time.sleep(GATE_POLL_SECONDS)  # polling interval
+    closed = list(services)
+    for _ in attempts(seconds=ACCEPT_SECONDS, poll_seconds=GATE_POLL_SECONDS):
+        if not (closed := [service for service in closed if not service.is_accepting(release)]):
+            return
+    unit = closed[0].unit(release)
+    raise Refusal(f"{unit}: release {release} is ready, but takes no work\n{journal.last_output(unit)}")
 
 
 def reload_workers(pool: Pool, unit: str) -> str:
@@ -219,13 +217,14 @@ def reload_workers(pool: Pool, unit: str) -> str:
         return "restarted"
     old = children(main)
     os.kill(int(main), signal.SIGHUP)
-    deadline = time.monotonic() + pool.drain_deadline_seconds + pool.start_deadline_seconds
-    while old & children(main) or not children(main):
-        gone = not children(main) and systemd.systemctl("is-active", unit, check=False) != "active\n"
-        if gone or time.monotonic() > deadline:
-            raise Refusal(f"{unit} did not come back from its reload\n{journal.last_output(unit)}")
-        time.sleep(systemd.POLL_SECONDS)  # polling interval
-    return "reloaded"
+    seconds = pool.drain_deadline_seconds + pool.start_deadline_seconds
+    for _ in attempts(seconds=seconds, poll_seconds=systemd.POLL_SECONDS):
+        workers = children(main)
+        if workers and not old & workers:
+            return "reloaded"
+        if not workers and systemd.systemctl("is-active", unit, check=False) != "active\n":
+            break
+    raise Refusal(f"{unit} did not come back from its reload\n{journal.last_output(unit)}")
 
 
 def children(pid: str) -> set[str]:

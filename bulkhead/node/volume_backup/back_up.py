@@ -5,18 +5,19 @@ from __future__ import annotations
 import base64
 import json
 import os
-import ssl
 import sys
 import time
-from contextlib import closing, nullcontext
-from http.client import NOT_FOUND, OK, HTTPException, HTTPSConnection
+from contextlib import nullcontext
+from http.client import NOT_FOUND, OK
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
 from bulkhead.node.disks.budget import ReserveError, require_reserve, watched
 from bulkhead.node.files import is_mounted
+from bulkhead.node.http_client import Connection
 from bulkhead.node.postgres_backup.plan import DAY_SECONDS, last_due
+from bulkhead.node.tls import client_context
 from bulkhead.node.volume_backup import history, references, standby, state
 from bulkhead.node.volume_backup.restic import RESTORED, Restic, ResticError, Snapshot
 from bulkhead.node.volume_backup.settings import Settings, Store, Volume
@@ -112,13 +113,10 @@ def _config_of(settings: Settings, store: Store, user: str, password: str) -> tu
     address = urlsplit(store.location.removeprefix("rest:")).netloc
     headers = {"Authorization": f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}"}
     try:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.load_verify_locations(settings.ca_file)
-        with closing(HTTPSConnection(address, timeout=_CHECK_SECONDS, context=context)) as server:
-            server.request("GET", f"/{user}/config", headers=headers)
-            response = server.getresponse()
-            return response.status, response.read()
-    except (OSError, HTTPException):
+        context = client_context(settings.ca_file, identity=None)
+        response = Connection(address, seconds=_CHECK_SECONDS, tls=context).fetch(f"/{user}/config", headers)
+        return response.status, response.body
+    except OSError:
         return 0, b""  # `status` reports a host that is down
 
 

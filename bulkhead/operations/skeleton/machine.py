@@ -6,9 +6,10 @@ import textwrap
 from typing import Protocol
 
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.waiting import poll_until, retry_until
+from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import FATAL, CommandError, Error, FailedError, HostError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.containers import Nodes
 
 # The output changes with each boot. A host gets a new boot_id; a container keeps its kernel's, and there

@@ -9,11 +9,12 @@ from dataclasses import dataclass, field, replace
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.waiting import poll_until, retry_until
+from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import Tier
 from bulkhead.errors import FATAL, FailedError, HostError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.machine import Machines
 

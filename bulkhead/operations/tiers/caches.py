@@ -9,11 +9,11 @@ from typing import Any, Protocol
 
 from bulkhead.cluster import valkey
 from bulkhead.cluster.programs import Program
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.footprint import Footprint
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import application_units
 from bulkhead.errors import Error, FailedError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.service import (

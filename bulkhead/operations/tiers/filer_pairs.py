@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields
 
 from bulkhead.cluster.programs import Program, last_line
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.filers import Pair, path_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import CommandError, Error, FailedError, HostError, RefusedError
 from bulkhead.node.errors import REFUSED
 from bulkhead.node.filers.claim import StaleError
 from bulkhead.node.filers.state import FilerState
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.service import STATUS
 

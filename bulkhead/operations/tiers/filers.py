@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.filers import PAIR_UNITS, Pair, pairs_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
 from bulkhead.node.filers.state import UP_TO_DATE, FilerState
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.service import (
     START_SECONDS,

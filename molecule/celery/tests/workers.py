@@ -14,11 +14,11 @@ from typing import Any
 
 from bulkhead.cluster.connections import Connections, Result, answers_of
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Host
 from bulkhead.config.places import FILES
 from bulkhead.errors import HostError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.build.run import find_or_build
 from bulkhead.operations.releases.manifest import Release
 from bulkhead.operations.releases.store.staging import stage

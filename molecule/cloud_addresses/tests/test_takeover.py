@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster import archive
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import VirtualAddress
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.drills import picture
 from bulkhead.operations.commands.drills.load import NEW, Sample
 from bulkhead.operations.commands.drills.recording import PacketPath, Recording, gaps

@@ -8,8 +8,8 @@ import uuid
 import pytest
 from releases import Cluster
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import FILES
+from bulkhead.node.waiting import poll_until
 
 testinfra_hosts = ["local://"]
 

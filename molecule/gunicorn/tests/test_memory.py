@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from releases import Cluster
 
-from bulkhead.cluster.waiting import poll_until
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.manifest import Release
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import MemoryUse

@@ -14,7 +14,7 @@ from typing import Any
 import testinfra
 import testinfra.host
 
-from bulkhead.cluster.waiting import poll_until
+from bulkhead.node.waiting import poll_until
 
 PUBLIC1, PUBLIC2, PUBLIC6, INTERNAL = "198.18.12.101", "198.18.12.102", "fd00:18:12::101", "198.18.12.103"
 MARKS = "/usr/local/lib/bulkhead/haproxy-marks"

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from bulkhead.cluster.waiting import poll_until
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.containers import Nodes
 
 nodes = ("vrrp1", "vrrp2")

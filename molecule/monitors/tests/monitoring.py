@@ -8,9 +8,9 @@ import yaml
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.monitors import Monitor, monitors_of
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory
 from bulkhead.config.monitoring import targets_of
+from bulkhead.node.waiting import poll_until
 from tests.lab_operator import STATE
 
 SCRAPE_SECONDS = 120

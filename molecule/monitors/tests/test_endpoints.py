@@ -6,8 +6,8 @@ import shlex
 import pytest
 from monitoring import SCRAPE_SECONDS, assert_all_targets_up, monitors, query
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory
+from bulkhead.node.waiting import poll_until
 from tests.lab_operator import on
 from tests.sequence.site import Site
 

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 from monitoring import monitors, variables
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory
+from bulkhead.node.waiting import poll_until
 from tests.lab_operator import bulkhead, findings, on, status
 from tests.scenario import wait_until
 from tests.webhook import Webhook

@@ -7,8 +7,8 @@ from typing import Any
 
 from bulkhead.cluster.connections import answers_of
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import FILES
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.build.run import find_or_build
 from bulkhead.operations.releases.manifest import Release
 from bulkhead.operations.releases.store.staging import stage

@@ -17,10 +17,10 @@ import yaml
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.etcd import Etcd
 from bulkhead.cluster.lock import KEY
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory as inventories
 from bulkhead.config.places import FILES, project
 from bulkhead.node.etcd_gateway import encode
+from bulkhead.node.waiting import poll_until
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
 from bulkhead.status.judge import Judge

@@ -6,8 +6,8 @@ Only the hosts' addresses and their SSH user differ from the page, and pebble re
 import json
 import subprocess
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import FailedError
+from bulkhead.node.waiting import poll_until
 from tests.pebble import shell
 from tests.tutorial import DOMAIN, ROOT, SERVERS, Reader, commands
 

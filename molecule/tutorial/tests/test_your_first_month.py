@@ -15,8 +15,8 @@ from itertools import cycle
 import pytest
 import yaml
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import FailedError, PartialError, RefusedError, SettingsError
+from bulkhead.node.waiting import poll_until
 from bulkhead.status.outside import Connection
 from tests.pebble import shell
 from tests.tutorial import DOMAIN, SERVERS, commands

@@ -4,8 +4,8 @@ import json
 import shlex
 import time
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import inventory
+from bulkhead.node.waiting import poll_until
 from tests.alert_faults import assert_series_exist
 from tests.lab_operator import (
     RECOVERY_SECONDS,

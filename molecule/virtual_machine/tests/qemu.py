@@ -10,8 +10,8 @@ from pathlib import Path
 
 import yaml
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.places import FILES
+from bulkhead.node.waiting import poll_until
 from tests.lab_operator import STATE, container, run
 from tests.pebble import shell
 from tests.scenario import wait_until

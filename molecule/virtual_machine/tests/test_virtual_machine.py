@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from qemu import ADDRESS, BOOT_SECONDS, on_machine, running, ssh
 
-from bulkhead.cluster.waiting import poll_until
+from bulkhead.node.waiting import poll_until
 from tests.lab_operator import container
 from tests.pebble import Pebble
 from tests.scenario import wait_until

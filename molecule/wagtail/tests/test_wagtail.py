@@ -10,7 +10,7 @@ from itertools import cycle
 
 import pytest
 
-from bulkhead.cluster.waiting import poll_until
+from bulkhead.node.waiting import poll_until
 from bulkhead.status.outside import Connection
 from tests.browser import Browser
 from tests.lab_operator import RECOVERY_SECONDS, container, run

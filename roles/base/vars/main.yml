@@ -4,6 +4,7 @@ __base_packages:
   - curl
   - openssh-server
   - python3-apt
+  - python3-cronsim # before the programs, which running timers load at once
   - sudo
 
 # Same as FORMAT in bulkhead/__init__.py, which explains it.

@@ -1,8 +1,8 @@
 ---
-# A hand-over uses conntrack to remove old connections of an address.
+# A hand-over uses conntrack to remove old connections of an address, and a drill watches the addresses with psutil.
 - name: Install keepalived, nftables and conntrack
   bulkhead_packages:
-    name: [keepalived, nftables, conntrack]
+    name: [keepalived, nftables, conntrack, python3-psutil]
   register: __keepalived_package
 
 - name: Create the user for the health check

@@ -1,4 +1,8 @@
 ---
+- name: Install the reader of cron expressions
+  bulkhead_packages:
+    name: [python3-cronsim]
+
 - name: Write the programs and their settings
   bulkhead_files:
     files:

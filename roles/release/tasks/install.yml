@@ -1,9 +1,11 @@
 ---
 # A release contains its Python environment. It needs Debian's Python and the application's packages from the host, and
-# libpq, for a psycopg that does not bundle it.
+# libpq, for a psycopg that does not bundle it. `status` tests the application's logins with amqp and psycopg2.
 - name: Install packages for releases
   bulkhead_packages:
-    name: "{{ ['ca-certificates', 'libpq5', 'nftables', 'python3', 'zstd'] + release_packages }}"
+    name: >-
+      {{ ['ca-certificates', 'libpq5', 'nftables', 'python3', 'python3-amqp', 'python3-psycopg2', 'zstd']
+         + release_packages }}
 
 - name: Create the application's group
   ansible.builtin.group:

@@ -26,8 +26,8 @@ BEAT = ["celery", "-A", "shop", "beat"]
     [
         ("processes", BOT, ""),
         ("timers", REPORT, ""),
-        ("timers", {**REPORT, "cron": "61 3 * * *"}, "'61 3 * * *' is never due: '61' is not within 0 to 59"),
-        ("timers", {**REPORT, "cron": "0 0 30 2 *"}, "'0 0 30 2 *' is never due: no date matches it"),
+        ("timers", {**REPORT, "cron": "61 3 * * *"}, "'61 3 * * *' is never due: bad minute"),
+        ("timers", {**REPORT, "cron": "0 0 30 2 *"}, "'0 0 30 2 *' is never due: bad day-of-month"),
         ("processes", {"command": BEAT}, "x runs `celery beat` on every worker host"),
         (
             "processes",

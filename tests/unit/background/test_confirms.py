@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from bulkhead.cluster.waiting import poll_until
+from bulkhead.node.waiting import poll_until
 from tests import loopback
 from tests.scenario import only_long
 from tests.unit.config.test_overlay import Project

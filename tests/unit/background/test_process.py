@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from etcd_fake import Store, member
 
-from bulkhead.cluster.waiting import poll_until
+from bulkhead.node.waiting import poll_until
 from tests.unit.core.test_node_clients import certificate as certificate_of_node_clients
 
 certificate = certificate_of_node_clients  # a fixture

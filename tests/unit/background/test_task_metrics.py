@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.node.application import gates, task_metrics, task_signals
 from bulkhead.node.probes import outcomes
+from bulkhead.node.waiting import poll_until
 
 
 def test_reports_arrive_and_are_dropped_without_a_listener(tmp_path, monkeypatch):

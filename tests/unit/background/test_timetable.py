@@ -38,12 +38,12 @@ def test_periods_count_from_the_epoch() -> None:
 @pytest.mark.parametrize(
     ("cron", "reason"),
     [
-        ("61 * * * *", "'61' is not within 0 to 59, the range of minutes"),
-        ("0 0 30 2 *", "no date matches it"),
-        ("5-1 * * * *", "not within"),
-        ("*/0 * * * *", "not a number, a range or a step"),
-        ("1,,2 * * * *", "not a number"),
-        ("0 0 * *", "it has 4 fields, not 5"),
+        ("61 * * * *", "minute"),
+        ("0 0 30 2 *", "day-of-month"),
+        ("5-1 * * * *", "minute"),
+        ("0 */0 * * *", "hour"),
+        ("1,,2 * * * *", "minute"),
+        ("0 0 * *", "number of fields"),
     ],
 )
 def test_an_expression_that_is_never_due_is_refused(cron: str, reason: str) -> None:

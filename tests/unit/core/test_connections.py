@@ -12,7 +12,7 @@ import pytest
 
 from bulkhead.cluster import connections
 from bulkhead.cluster.connections import Connections, answers_of, map_hosts
-from bulkhead.cluster.waiting import poll_until, retry_until
+from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import (
     CommandError,
@@ -21,6 +21,7 @@ from bulkhead.errors import (
     TimedOutError,
     UnreachableError,
 )
+from bulkhead.node.waiting import poll_until
 
 
 def host(name: str = "app1", address: str = "127.0.0.1", **variables: Any) -> Host:

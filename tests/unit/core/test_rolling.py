@@ -113,11 +113,7 @@ class Cluster:
 
 @pytest.fixture
 def cluster(tmp_path):
-    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # background jobs start with it ignored
-    yield Cluster(tmp_path)
-    for number, handler in handlers.items():
-        signal.signal(number, handler)
+    return Cluster(tmp_path)
 
 
 def test_tiers_are_patched_from_the_cheapest_to_lose_and_primaries_last(cluster):

@@ -8,9 +8,10 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from bulkhead.cluster import waiting
-from bulkhead.cluster.waiting import poll_until, retry_until
+from bulkhead.cluster.waiting import retry_until
 from bulkhead.errors import FailedError, LostError, OvertakenError, UnreachableError
+from bulkhead.node import waiting
+from bulkhead.node.waiting import poll_until
 
 
 class Clock:

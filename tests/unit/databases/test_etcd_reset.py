@@ -9,9 +9,9 @@ import subprocess
 
 import pytest
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.node.etcd_gateway import EtcdError, Gateway, encode, is_password
 from bulkhead.node.probes import etcd_reset
+from bulkhead.node.waiting import poll_until
 
 pytestmark = [
     pytest.mark.real_programs,

@@ -7,8 +7,8 @@ from itertools import count
 import pytest
 from rollout_fakes import NEW, OLD
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import FailedError, LostError, PartialError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.deploy import rollout
 from bulkhead.operations.tiers.application.cluster import DeployCluster
 from tests.unit.deploy.simulated_hosts import FIX, THREE, Cluster, commands

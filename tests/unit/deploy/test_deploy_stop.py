@@ -3,19 +3,10 @@
 import os
 import signal
 import threading
-from collections.abc import Iterator
 
 import pytest
 
 from bulkhead.operations.skeleton.stop import SIGNALS, stoppable
-
-
-@pytest.fixture(autouse=True)
-def _own_handlers() -> Iterator[None]:
-    before = {number: signal.getsignal(number) for number in SIGNALS}
-    yield
-    for number, handler in before.items():
-        signal.signal(number, handler)
 
 
 @pytest.mark.parametrize("number", list(SIGNALS))

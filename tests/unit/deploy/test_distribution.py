@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster.connections import Result, map_hosts
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import LostError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.manifest import Layer, Manifest, Release
 from bulkhead.operations.releases.store import sources
 from bulkhead.operations.releases.store.staging import stage

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from bulkhead.node.application.health import host_header, is_good, problem
-from bulkhead.node.application.private_door import ask
+from bulkhead.node.application.readiness import check
 from bulkhead.node.errors import Refusal
 
 HOST = "shop.example"
@@ -93,18 +93,18 @@ def site() -> Iterator[str]:
 
 
 def test_readiness_check_sends_browser_headers(site: str) -> None:
-    assert ask({"ready_path": "/shop/", "check_host": HOST}, site) == (True, "")
-    assert ask({"ready_path": "", "check_host": HOST}, site) == (True, "")
+    assert check({"ready_path": "/shop/", "check_host": HOST}, site) == (True, "")
+    assert check({"ready_path": "", "check_host": HOST}, site) == (True, "")
 
 
 def test_a_release_that_will_never_be_ready_is_refused_at_once(site: str) -> None:
     with pytest.raises(Refusal, match=r"returned 400 to Host other\.example: add it to ALLOWED"):
-        ask({"ready_path": "", "check_host": "other.example"}, site)
+        check({"ready_path": "", "check_host": "other.example"}, site)
     with pytest.raises(Refusal, match="/up returned 404"):
-        ask({"ready_path": "/up", "check_host": HOST}, site)
+        check({"ready_path": "/up", "check_host": HOST}, site)
 
 
 def test_release_that_is_not_listening_yet_is_retried(tmp_path: Path) -> None:
-    ready, reason = ask({"ready_path": "", "check_host": HOST}, str(tmp_path / "none"))
+    ready, reason = check({"ready_path": "", "check_host": HOST}, str(tmp_path / "none"))
     assert not ready
     assert "does not respond" in reason

@@ -19,7 +19,6 @@ import pytest
 from cluster_fakes import inventory
 
 from bulkhead.cluster.connections import Result, map_hosts
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import Error, FailedError, RefusedError
 from bulkhead.node import layers as trees
@@ -27,6 +26,7 @@ from bulkhead.node.errors import BUSY, Refusal
 from bulkhead.node.peers import PeerGroup
 from bulkhead.node.platforms import this_platform
 from bulkhead.node.release import catch_up, host, layers, receive, remove, staging, transfer
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.manifest import Layer, Manifest, Release, layer_file
 from bulkhead.operations.releases.store import local, shared, sources
 from bulkhead.operations.releases.store.staging import needed_bytes, stage

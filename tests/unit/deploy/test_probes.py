@@ -13,6 +13,7 @@ from simulated_site import NEW, OLD
 
 from bulkhead.node.load_balancers.browser import LOOP
 from bulkhead.node.probes import pinned
+from bulkhead.node.tls import client_context
 from bulkhead.operations.tiers.application.probes import wrong_with
 
 
@@ -30,8 +31,8 @@ def test_probe_sends_requests_and_follows_redirects_as_a_load_balancer(tmp_path,
     command = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=app1 -addext subjectAltName=DNS:app1"
     subprocess.run([*command.split(), "-keyout", "node.key", "-out", "node.crt"], cwd=tmp_path, check=True)
     (tmp_path / "ca.crt").symlink_to("node.crt")
-    monkeypatch.setattr(pinned, "PKI", f"{tmp_path}/")
-    monkeypatch.setattr(pinned, "client_context", pinned.client_context.__wrapped__)
+    client = client_context(tmp_path / "ca.crt", (tmp_path / "node.crt", tmp_path / "node.key"))
+    monkeypatch.setattr(pinned, "tls_context", lambda: client)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(tmp_path / "node.crt", tmp_path / "node.key")
 

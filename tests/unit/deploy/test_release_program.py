@@ -5,7 +5,6 @@ from __future__ import annotations
 import itertools
 import json
 import os
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -15,7 +14,6 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.node.errors import Refusal
 from bulkhead.node.release import (
     application,
@@ -34,6 +32,7 @@ from bulkhead.node.release import (
 )
 from bulkhead.node.release.commands import LastingOutput
 from bulkhead.node.release.journal import without_frames, without_repeats
+from bulkhead.node.waiting import poll_until
 
 
 def test_only_the_innermost_frame_of_a_traceback_is_kept() -> None:
@@ -330,14 +329,11 @@ def test_broken_pipe_is_ignored() -> None:
 
 @pytest.fixture
 def migrating(node: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Runs migrations as the test's user. Afterwards, restores the signals that the program ignores."""
+    """Runs migrations as the test's user."""
     monkeypatch.setattr(
         application, "as_application", lambda *_: {"env": {"PATH": "/usr/bin:/bin"}, "cwd": tmp_path}
     )
-    before = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGHUP)}
-    yield node
-    for number, handler in before.items():
-        signal.signal(number, handler)
+    return node
 
 
 def migrate(node: Any) -> None:

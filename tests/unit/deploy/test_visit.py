@@ -1,12 +1,12 @@
 """The deploy's visit of the site, against a web server on the loopback."""
 
 import threading
-from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
 from bulkhead.config.description.checks import Checks
+from bulkhead.node.http_client import Connection
 from bulkhead.node.load_balancers.browser import Browser
 from bulkhead.operations.commands.deploy.judge import visit as subject
 
@@ -31,7 +31,7 @@ def visit(pages, monkeypatch):
     monkeypatch.setattr(subject, "RETRY_SECONDS", 0)
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
-        browser = Browser(["shop.example"], lambda _name: HTTPConnection(*server.server_address))
+        browser = Browser(["shop.example"], lambda _name: Connection(*server.server_address, seconds=10))
         yield subject.Visit(browser, ["https://shop.example/"], Checks())
         server.shutdown()
 

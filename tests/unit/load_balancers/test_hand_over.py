@@ -13,8 +13,8 @@ import jinja2
 import pytest
 import yaml
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.node.load_balancers import hand_over
+from bulkhead.node.waiting import poll_until
 
 ROOT = Path(__file__).resolve().parents[3]
 RULES = ROOT / "roles/keepalived/templates/hand-over.nft.j2"

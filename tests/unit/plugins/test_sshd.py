@@ -17,10 +17,10 @@ import pytest
 
 from bulkhead.cluster import ssh, ssh_retry
 from bulkhead.cluster.connections import PARALLEL_HOSTS, Connections
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.config.places import FILES
 from bulkhead.errors import UnreachableError, UntrustedHostError
+from bulkhead.node.waiting import poll_until
 
 pytestmark = pytest.mark.real_programs
 SSHD = "/usr/sbin/sshd"

@@ -108,4 +108,4 @@ def test_malformed_cron_field_is_named_in_the_error(minutes: str) -> None:
     else:
         assert 0 <= 7200 - schedule.last_due(7200) < 3600
         return
-    assert any(repr(part) in message for part in minutes.split(","))
+    assert "minute" in message

@@ -24,8 +24,8 @@ READY = {"health": {"ready": "/up"}}
     ],
 )
 def test_server_error_of_the_first_page_is_reported(monkeypatch, application, pages, failing):
-    def respond():
-        page = pages[connection.request.call_args.args[1]]
+    def respond(path, *_, **__):
+        page = pages[path]
         if isinstance(page, Exception):
             raise page
         return (
@@ -34,7 +34,7 @@ def test_server_error_of_the_first_page_is_reported(monkeypatch, application, pa
             else Mock(status=302, headers={"Location": page})
         )
 
-    connection, responses = Mock(getresponse=respond), {}
+    connection, responses = Mock(fetch=respond), {}
     monkeypatch.setattr(outside, "_connected", lambda *_: connection)
     inventory = SimpleNamespace(application=application, variables={"public_names": ["shop.example"]})
     facts._request_into(responses, inventory, SimpleNamespace(name="host1", address="127.0.0.1"))

@@ -4,7 +4,6 @@ import http.client
 import http.server
 import json
 import re
-import ssl
 import threading
 import urllib.parse
 from collections.abc import Iterator
@@ -12,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from bulkhead.node import http_client, probing
 from bulkhead.node.brokers import probe
 
 REASON = "There are quorum queues that would lose their quorum if the target node is shut down"
@@ -51,15 +51,9 @@ def api(monkeypatch: pytest.MonkeyPatch) -> Iterator[type[Api]]:
     server = http.server.HTTPServer(("127.0.0.1", 0), One)
     threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
 
-    class Context:
-        def load_cert_chain(self, *_files: str) -> None:
-            pass
-
-    def plain(host: str, _port: int, timeout: float, context: Context) -> http.client.HTTPConnection:
-        return http.client.HTTPConnection(host, server.server_port, timeout=timeout)
-
-    monkeypatch.setattr(ssl, "create_default_context", lambda **_options: Context())
-    monkeypatch.setattr(http.client, "HTTPSConnection", plain)
+    plain = http_client.Connection("127.0.0.1", server.server_port, seconds=10)
+    monkeypatch.setattr(probing, "tls_context", lambda: None)
+    monkeypatch.setattr(http_client, "Connection", lambda *_, **__: plain)
     yield One
     server.shutdown()
     server.server_close()

@@ -14,11 +14,11 @@ from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import map_hosts
 from bulkhead.cluster.monitors import Monitor, Request
 from bulkhead.cluster.silences import TEST_ALERT
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.monitoring import RECEIVERS
 from bulkhead.config.tiers import ALERTMANAGER
 from bulkhead.errors import Error, FailedError, HostError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.operation import print_line
 from bulkhead.terminal.text import printable
 

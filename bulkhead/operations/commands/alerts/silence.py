@@ -10,11 +10,11 @@ from datetime import UTC, datetime, timedelta
 from bulkhead.cluster import ledger, silences
 from bulkhead.cluster.monitors import Monitor, first_response
 from bulkhead.cluster.silences import EXCEPT_OUTAGES, EXCEPT_SPECIAL, NEVER_SILENCED, Matcher, Silence
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import alert_rules
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import HostError, SettingsError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.operation import print_line
 
 UNITS = {"m": timedelta(minutes=1), "h": timedelta(hours=1), "d": timedelta(days=1)}

@@ -11,10 +11,11 @@ from pathlib import Path
 from bulkhead.cluster.cloud import Provider, connect
 from bulkhead.cluster.cloud_model import HostKey, Instance, Plan
 from bulkhead.cluster.connections import Connections, cluster
-from bulkhead.cluster.waiting import poll_until, retry_until
+from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
 from bulkhead.errors import FailedError, HostError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.cloud.description import Described, described, near
 from bulkhead.operations.commands.cloud.hosts_file import HOSTS, KNOWN_HOSTS, hosts_file, known_hosts
 from bulkhead.operations.commands.hosts import run as hosts

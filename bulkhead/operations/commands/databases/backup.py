@@ -9,9 +9,10 @@ from functools import partial
 
 from bulkhead.cluster import backups
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.waiting import poll_until, retry_until
+from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, RefusedError, UnreachableError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases.members import STATUS, Members, RealMembers, cluster_of, require
 from bulkhead.status.units import byte_count, duration

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from bulkhead.cluster import fencing
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import CancelledError, FailedError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases import stored
 from bulkhead.operations.tiers.databases.members import (

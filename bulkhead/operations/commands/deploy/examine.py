@@ -6,10 +6,10 @@ import contextlib
 from collections.abc import Callable
 from dataclasses import replace
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.problem import listed
 from bulkhead.errors import FATAL, Error, FailedError, HostError, RefusedError, UnreachableError
 from bulkhead.node.schema.plan import BUSY, PAUSE, READY, UNFIT, UNKNOWN, SchemaPlan
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.deploy import schema_text
 from bulkhead.operations.commands.deploy.judge.background import in_background
 from bulkhead.operations.commands.deploy.plan import DEPLOY, DeployPlan

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, FailedError, HostError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.manifest import PROGRAM
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.workers import cluster as worker_cluster

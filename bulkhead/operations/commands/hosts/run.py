@@ -17,11 +17,11 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import JOINED, RETIRED
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Probe
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config import applications
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, SettingsError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.hosts import leftovers, marks, release
 from bulkhead.operations.commands.hosts.plan import Plan, make, make_tier_removal, memberships_of
 from bulkhead.operations.releases import checkout

@@ -10,8 +10,8 @@ from typing import Any
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.volume_backups import Volume, lost_files_hint, volume_of
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import CancelledError, FailedError, RefusedError, SettingsError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.volume_backups.hosts import (
     POLL_SECONDS,
     RealVolumeHosts,

@@ -12,11 +12,11 @@ from typing import Any
 from bulkhead.cluster.connections import CHUNK_BYTES, Connections, Result
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import POLL_SECONDS, last_line
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import Error, HostError
 from bulkhead.node.errors import BUSY
 from bulkhead.node.layers import header
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.failure import failure
 from bulkhead.operations.releases.manifest import PROGRAM, Release, Say, transfer_seconds
 from bulkhead.operations.releases.store.local import manifest_of

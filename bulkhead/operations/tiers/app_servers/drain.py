@@ -14,10 +14,10 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.haproxy import Server
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FATAL, Error, HostError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.stop import StoppedError
 from bulkhead.operations.tiers.app_servers.pools import (

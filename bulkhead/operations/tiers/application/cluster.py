@@ -10,13 +10,13 @@ from typing import Any
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.description.application import Application
 from bulkhead.config.description.background import services_of
 from bulkhead.config.description.own_settings import Settings
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import FATAL, Error, HostError, UnreachableError
 from bulkhead.node.release.services import KINDS
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.manifest import Release, Say
 from bulkhead.operations.releases.program import START_DEADLINE_SECONDS, call

@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.description.application import Application
 from bulkhead.config.description.background import needs_workers, services_of
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import CommandError, Error, HostError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.manifest import PROGRAM
 from bulkhead.operations.tiers.app_servers.pools import (
     Balancers,

@@ -13,12 +13,12 @@ from typing import Any
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe
 from bulkhead.cluster.traffic import Request, unix_now
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FailedError, HostError
 from bulkhead.node.application import health
 from bulkhead.node.load_balancers.browser import Page
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.store.local import RELEASE_ID
 from bulkhead.operations.tiers.app_servers.pools import ServerPool, pools_of
 from bulkhead.status.outside import public_name, public_names

@@ -8,11 +8,12 @@ from collections.abc import Collection, Mapping
 
 from bulkhead.cluster import patroni
 from bulkhead.cluster.etcd import Etcd
-from bulkhead.cluster.waiting import poll_until, retry_until
+from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.backup_hosts import choose
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
 from bulkhead.errors import FailedError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.membership import Membership, Peers
 from bulkhead.operations.skeleton.service import STATUS
 from bulkhead.operations.skeleton.survey import etcd_members

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bulkhead.cluster import patroni
-from bulkhead.cluster.waiting import poll_until, retry_until
+from bulkhead.cluster.waiting import retry_until
 from bulkhead.errors import Error, FailedError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.tiers.databases.members import (
     STATUS,
     Members,

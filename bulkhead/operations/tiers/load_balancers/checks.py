@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import VirtualAddress
 from bulkhead.errors import CancelledError, Error, FailedError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.tiers.load_balancers import invariants
 from bulkhead.operations.tiers.load_balancers.balancers import HandOverState, LoadBalancers
 from bulkhead.operations.tiers.load_balancers.invariants import REACHED, InvariantReport, Violation

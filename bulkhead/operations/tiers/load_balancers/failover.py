@@ -11,9 +11,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from bulkhead.cluster import ledger
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory, VirtualAddress
 from bulkhead.errors import CancelledError, Error, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.tiers.load_balancers import handover
 from bulkhead.operations.tiers.load_balancers.balancers import HandOverState, LoadBalancers
 from bulkhead.operations.tiers.load_balancers.handover import CutConnections

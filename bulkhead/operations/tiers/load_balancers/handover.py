@@ -15,8 +15,8 @@ from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import FATAL, Error, FailedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.tiers.load_balancers.balancers import HandOverState, LoadBalancers, OpenConnections
 from bulkhead.operations.tiers.load_balancers.move import Move
 from bulkhead.terminal import signals

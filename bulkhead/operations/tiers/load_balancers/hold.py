@@ -8,9 +8,9 @@ from contextlib import contextmanager
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.haproxy import RuntimeApi
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import Error
+from bulkhead.node.waiting import poll_until
 
 # A hold expires on the load balancers after this time. templates/haproxy/postgres.cfg.j2 allows 20 s.
 HOLD_SECONDS = 15

@@ -10,10 +10,10 @@ import time
 from collections.abc import Callable, Sequence
 
 from bulkhead.cluster.programs import Program
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.tiers import DNS_UNIT
 from bulkhead.errors import FailedError, RefusedError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.facade import Facade, Hosts
 from bulkhead.operations.skeleton.service import POLL_SECONDS, START_SECONDS, STATUS, Report, Service
 from bulkhead.operations.tiers.load_balancers.failover import DRAIN_SECONDS

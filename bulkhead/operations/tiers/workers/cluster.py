@@ -15,12 +15,12 @@ from typing import Protocol
 from bulkhead.cluster import ledger, rabbitmq
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.config.description.background import needs_workers, services_of
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import FailedError, RefusedError, SettingsError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.program import START_DEADLINE_SECONDS, call
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.status import facts

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import http.client
 import ssl
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import partial
 from operator import not_
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.node.application import health
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.deploy.judge.background import in_background
 from bulkhead.operations.releases.store.local import RELEASE_ID
 from bulkhead.status.outside import Connection, ask, client_context, operator_headers, public_name
@@ -47,7 +46,7 @@ def check(
     def problem(address: str) -> str:
         try:
             page = get(inventory, address, ready, context)
-        except (OSError, http.client.HTTPException) as error:
+        except OSError as error:
             return f"{type(error).__name__}: {error}"
         is_stale = page.server in servers and page.release != release
         return page.problem or (f"{page.server} responded with release {page.release}" if is_stale else "")
@@ -80,7 +79,9 @@ def _addresses(inventory: Inventory, say: Callable[[str], None]) -> list[str]:
 def get(inventory: Inventory, address: str, ready: str | None, context: ssl.SSLContext) -> Page:
     """Sends a request as a browser would. `ready`: the application's health check path, if it has one."""
     name, path = public_name(inventory, address), ready or health.ANY_PAGE
-    status, headers = _ask(Connection(address, name, context), path, operator_headers(inventory))
+    sent = {**operator_headers(inventory), "Host": health.host_header(name), "Connection": "close"}
+    response = Connection(address, name, context).fetch(path, sent)
+    status, headers = response.status, response.headers
     problem = health.problem(
         status, path, health.host_header(name), stated=bool(ready), location=headers.get("Location")
     )
@@ -88,15 +89,3 @@ def get(inventory: Inventory, address: str, ready: str | None, context: ssl.SSLC
     if not RELEASE_ID.fullmatch(release):
         return Page(status, problem)  # an application's own header of this name
     return Page(status, problem, headers.get("X-Served-By", ""), release)
-
-
-def _ask(connection: Connection, path: str, headers: dict[str, str]) -> tuple[int, http.client.HTTPMessage]:
-    """Sends one request on a new connection."""
-    try:
-        headers = {**headers, "Host": health.host_header(connection.name), "Connection": "close"}
-        connection.request("GET", path, headers=headers)
-        response = connection.getresponse()
-        response.read()
-        return response.status, response.headers
-    finally:
-        connection.close()

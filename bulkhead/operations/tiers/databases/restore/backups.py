@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping
 
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.errors import HostError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.tiers.databases.restore.program import (
     POLL_SECONDS,
     RestoreProgram,

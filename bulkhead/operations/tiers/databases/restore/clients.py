@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 
@@ -11,9 +10,10 @@ from bulkhead.cluster.history import ROLLOUTS, Entry, of_application
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.patroni import as_application
 from bulkhead.cluster.programs import Probe, Program
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import Error, FailedError
+from bulkhead.node.probes.database_login import NOT_CONVERGED
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.releases.migrations import RAN, in_entry
 from bulkhead.operations.releases.store import live_release
 from bulkhead.status import facts
@@ -25,7 +25,6 @@ LOGIN = Probe("database_login")
 SECONDS = 20.0
 # Load balancers find the new primary within seconds.
 LOGIN_SECONDS = 60.0
-NOT_CONVERGED = 66  # exit code on a host without the application's settings
 
 
 def migrations_since(
@@ -94,10 +93,9 @@ def log_in(inventory: Inventory, connections: Connections) -> str:
     Returns a host that succeeded, or "" if none is set up. Raises FailedError if any login fails.
     """
     settings = f"/etc/{inventory.application.get('name', '')}/environment"
-    command = f"test -e {shlex.quote(settings)} || exit {NOT_CONVERGED}; {LOGIN.command(settings)}"
 
     def attempt(host: Host) -> Result:
-        return connections.run(host, command, input="{}", timeout_seconds=SECONDS, check=False)
+        return LOGIN.run(connections, host, settings, seconds=SECONDS, check=False)
 
     def reasons() -> dict[str, str]:
         """Why each reachable host cannot log in; empty if it can."""

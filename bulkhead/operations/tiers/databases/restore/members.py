@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping
 from bulkhead.cluster import fencing, patroni
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
-from bulkhead.cluster.waiting import poll_until
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import HostError
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.tiers.databases.restore.program import (
     POLL_SECONDS,
     PROGRAM,

@@ -8,10 +8,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from bulkhead.cluster.programs import Program
-from bulkhead.cluster.waiting import poll_until, retry_until
+from bulkhead.cluster.waiting import retry_until
 from bulkhead.errors import CommandError, HostError
 from bulkhead.node.errors import REFUSED
 from bulkhead.node.launch import NOT_FOUND
+from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.moment import END, Moment
 from bulkhead.operations.tiers.databases.restore.choice import source_from
