@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any
 
 from bulkhead.cluster import fencing
 from bulkhead.cluster.connections import Connections
@@ -27,12 +27,6 @@ Call = tuple[str, Mapping[str, Any]]
 
 class SilentError(FailedError):
     """No etcd member responds, or etcd has no quorum."""
-
-
-class Store(Protocol):
-    """Calls of etcd's JSON gateway. Tests replace it."""
-
-    def calls(self, *calls: Call) -> list[dict[str, Any]]: ...
 
 
 class Etcd:

@@ -13,7 +13,7 @@ from rich.text import Text
 
 from bulkhead.cluster import ledger, lock
 from bulkhead.cluster.connections import Connections, cluster
-from bulkhead.cluster.etcd import Etcd, Store
+from bulkhead.cluster.etcd import Etcd
 from bulkhead.config.command_line import CommandLine
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
@@ -227,7 +227,7 @@ def left_by(operations: Sequence[Sequence[Entry]]) -> Left | None:
     )
 
 
-def read(store: Store) -> list[Operation]:
+def read(store: Etcd) -> list[Operation]:
     by_revision = ledger.read(store)
     held = lock.held(store)
     return [

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from bulkhead.cluster import etcd
-from bulkhead.cluster.etcd import Call, Store
+from bulkhead.cluster.etcd import Call, Etcd
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.errors import Error, RefusedError
 from bulkhead.node.etcd_gateway import decode, encode, end_of
@@ -129,7 +129,7 @@ class Shared:
     While etcd is down, entries queue up. At the end they have END_SECONDS; later ones are only in the file.
     """
 
-    def __init__(self, store: Store, revision: int) -> None:
+    def __init__(self, store: Etcd, revision: int) -> None:
         self._store = store
         self._revision = revision
         self._waiting: queue.SimpleQueue[tuple[dict[str, Any], threading.Event] | None] = queue.SimpleQueue()
@@ -193,7 +193,7 @@ class Shared:
                 )
 
 
-def read(store: Store, *, keys_only: bool = False) -> dict[int, list[dict[str, Any]]]:
+def read(store: Etcd, *, keys_only: bool = False) -> dict[int, list[dict[str, Any]]]:
     """The entries of each operation, by the revision of its lock, oldest first."""
     request = {"key": encode(PREFIX), "range_end": encode(end_of(PREFIX)), "keys_only": keys_only}
     (response,) = store.calls(("kv/range", request))
@@ -207,7 +207,7 @@ def read(store: Store, *, keys_only: bool = False) -> dict[int, list[dict[str, A
 
 
 @contextmanager
-def shared(store: Store, revision: int) -> Iterator[None]:
+def shared(store: Etcd, revision: int) -> Iterator[None]:
     """Also writes entries to etcd, within this context."""
     mirror = Shared(store, revision)
     token = _shared.set(mirror)

@@ -22,7 +22,7 @@ from typing import Any
 from bulkhead import FORMAT
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections, Input, Result
-from bulkhead.cluster.etcd import PREFIX, Call, Etcd, SilentError, Store
+from bulkhead.cluster.etcd import PREFIX, Call, Etcd, SilentError
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import (
     CommandError,
@@ -99,7 +99,7 @@ def now_seconds() -> float:
 class Lock:
     """A held lock. `keep` renews it until the `stop` event."""
 
-    def __init__(self, store: Store, lease: str, token: Token, asked: float) -> None:
+    def __init__(self, store: Etcd, lease: str, token: Token, asked: float) -> None:
         self.token = token
         self._store = store
         self._lease = lease
@@ -158,7 +158,7 @@ class Held:
     revision: int
 
 
-def held(store: Store) -> Held | None:
+def held(store: Etcd) -> Held | None:
     (response,) = store.calls(("kv/range", {"key": encode(KEY)}))
     return parse(response)
 
@@ -169,7 +169,7 @@ def parse(answer: Mapping[str, Any]) -> Held | None:
     return Held(_holder(entries[0]), int(entries[0]["create_revision"])) if entries else None
 
 
-def take(store: Store, operation: str) -> Lock:
+def take(store: Etcd, operation: str) -> Lock:
     """Takes the lock. Raises RefusedError if another operation has it, SilentError if etcd does not
     respond."""
     holder = Holder(
@@ -211,7 +211,7 @@ def _existing(response: Mapping[str, Any]) -> Mapping[str, Any]:
     return entry
 
 
-def reset(store: Store) -> None:
+def reset(store: Etcd) -> None:
     """Drops the lock and starts a new epoch, after etcd has continued from one member's older data."""
     store.calls(*(("kv/deleterange", {"key": encode(key)}) for key in (KEY, EPOCH)))
 

@@ -25,9 +25,9 @@ from bulkhead.cluster.ssh_settings import ansible_host
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import Error
 from bulkhead.operations.skeleton.service import Report
-from bulkhead.operations.tiers.caches import CacheService, RealCaches
+from bulkhead.operations.tiers.caches import Caches, CacheService
 from bulkhead.operations.tiers.databases import switchover
-from bulkhead.operations.tiers.databases.members import OnlyMember, RealMembers
+from bulkhead.operations.tiers.databases.members import Members, OnlyMember
 
 ARGUMENTS = {
     "tier": {"type": "str", "required": True, "choices": ["databases", "caches"]},
@@ -56,11 +56,11 @@ class ActionModule(ActionBase):
             try:
                 if tier == "databases":
                     successor = str(min(arguments["standbys"], key=_lag, default={"name": host})["name"])
-                    members = (OnlyMember if arguments["restart_patroni"] else RealMembers)(*access)
+                    members = (OnlyMember if arguments["restart_patroni"] else Members)(*access)
                     switchover.hand_over(switchover.Switchover(host, successor, 0), members)
                 else:
                     suffix = str(arguments["suffix"])
-                    service = CacheService(inventory.groups[tier], RealCaches(*access, suffix=suffix), suffix)
+                    service = CacheService(inventory.groups[tier], Caches(*access, suffix=suffix), suffix)
                     service.require_spare(host)
                     service.leave(host, Report(host, self._display.v, lambda *_, **__: None))
             except Error as error:

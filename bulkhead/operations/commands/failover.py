@@ -6,7 +6,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import VirtualAddress
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers import checks
-from bulkhead.operations.tiers.load_balancers.balancers import LoadBalancers, RealLoadBalancers
+from bulkhead.operations.tiers.load_balancers.balancers import LoadBalancers
 from bulkhead.operations.tiers.load_balancers.failover import (
     INTERNAL_DRAIN_SECONDS,
     NO_VIPS,
@@ -38,7 +38,7 @@ def operate(
         operation.inventory, f"To send a host's clients elsewhere: bulkhead lb.drain {what or 'HOST'}"
     )
     with operation.locked(connections, without=without_lock, may_go_without=True) as actions:
-        balancers = RealLoadBalancers(operation.inventory, connections, actions)
+        balancers = LoadBalancers(operation.inventory, connections, actions)
         run(operation, balancers, choose, what=what, seconds=seconds)
 
 

@@ -3,23 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Protocol
 
 from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Host, Inventory
-from bulkhead.operations.skeleton.machine import Machines, send_reboot
+from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.status import facts
 from bulkhead.status.host_facts import HostFacts
-
-
-class Hosts(Machines, Protocol):
-    """The interface of Facade, for operations whose tests have a fake."""
-
-    def inspect(self) -> Mapping[str, HostFacts]: ...
-
-    def command(self, host: str, command: str) -> str: ...
 
 
 class Remote:
@@ -56,7 +47,11 @@ class Remote:
 
     def reboot(self, host: str) -> None:
         """Starts a reboot, and returns before the host goes down."""
-        send_reboot(self._inventory, self._actions, self._hosts[host])
+        if lab := Nodes.of(self._inventory):
+            lab.restart(host)  # a container that reboots stops, and does not start by itself
+        else:
+            # Without --no-block the connection would be lost, with no word on whether the reboot started.
+            self._actions.run(self._hosts[host], "systemctl --no-block reboot", timeout_seconds=10)
 
     def command(self, host: str, command: str) -> str:
         """The command line with which an operator runs the command on the host."""

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import textwrap
-from typing import Protocol
 
-from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.waiting import retry_until
-from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import FATAL, CommandError, Error, FailedError, HostError
 from bulkhead.node.waiting import poll_until
-from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.operations.skeleton.facade import Remote
 
 # The output changes with each boot. A host gets a new boot_id; a container keeps its kernel's, and there
 # the start time of the first process changes.
@@ -55,13 +52,7 @@ if [ -n "$kernels" ] && [ "$(removed purge $kernels)" = "$kernels" ]; then
 fi"""
 
 
-class Machines(Protocol):
-    def work(self, host: str, command: str, seconds: float) -> str: ...
-
-    def reboot(self, host: str) -> None: ...
-
-
-def run_apt(host: str, machines: Machines, command: str) -> None:
+def run_apt(host: str, machines: Remote, command: str) -> None:
     """Waits for apt's daily refresh: apt's own timeout does not cover the lock of the package lists."""
 
     def lock_error() -> CommandError | None:
@@ -77,7 +68,7 @@ def run_apt(host: str, machines: Machines, command: str) -> None:
         raise error
 
 
-def upgrade(host: str, machines: Machines) -> None:
+def upgrade(host: str, machines: Remote) -> None:
     """Installs the upgrades from the host's current package lists."""
     try:
         machines.work(host, UPGRADE, UPGRADE_SECONDS)
@@ -90,7 +81,7 @@ def upgrade(host: str, machines: Machines) -> None:
         ) from None
 
 
-def clean_up(host: str, machines: Machines) -> bool:
+def clean_up(host: str, machines: Remote) -> bool:
     """Empties apt's cache and removes old kernels. Returns whether that worked."""
     try:
         machines.work(host, CLEAN_UP, UPGRADE_SECONDS)
@@ -99,7 +90,7 @@ def clean_up(host: str, machines: Machines) -> bool:
     return True
 
 
-def reboot(host: str, machines: Machines) -> None:
+def reboot(host: str, machines: Remote) -> None:
     """Reboots the host and waits until it has started its services."""
     before = machines.work(host, STARTED, 10)
     machines.reboot(host)
@@ -117,12 +108,3 @@ def reboot(host: str, machines: Machines) -> None:
             f"{host} was rebooted, but is still unreachable after {BOOT_SECONDS:g} s: {error.message}"
         ) from None
     machines.work(host, BOOTED, BOOT_SECONDS)
-
-
-def send_reboot(inventory: Inventory, actions: Actions, host: Host) -> None:
-    """Starts a reboot, and returns before the host goes down."""
-    if lab := Nodes.of(inventory):
-        lab.restart(host.name)  # a container that reboots stops, and does not start by itself
-        return
-    # Without --no-block the connection would be lost, and whether the reboot started would be unknown.
-    actions.run(host, "systemctl --no-block reboot", timeout_seconds=10)

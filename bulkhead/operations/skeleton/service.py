@@ -16,7 +16,6 @@ from bulkhead.config.tiers import Tier
 from bulkhead.errors import FATAL, FailedError, HostError, RefusedError
 from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.facade import Remote
-from bulkhead.operations.skeleton.machine import Machines
 
 STATUS = "See the problem: bulkhead status"
 START_SECONDS = 180.0
@@ -95,7 +94,7 @@ class Service:
 class UnitService(Service):
     """A tier without a drain. It is healthy if its units run."""
 
-    def __init__(self, tier: Tier, hosts: Iterable[str], machines: Machines, notice: str = "") -> None:
+    def __init__(self, tier: Tier, hosts: Iterable[str], machines: Remote, notice: str = "") -> None:
         super().__init__(tier.group, hosts)
         self._tier = tier
         self._machines = machines

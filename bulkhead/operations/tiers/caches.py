@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
-from typing import Any, Protocol
+from typing import Any
 
 from bulkhead.cluster import valkey
 from bulkhead.cluster.programs import Program
@@ -35,19 +35,7 @@ STOP = f"sleep 1; systemctl stop {UNIT}"
 START = f"systemctl start {UNIT}"
 
 
-class Caches(Protocol):
-    """The cache hosts. Tests have a fake."""
-
-    def members(self, hosts: Iterable[str]) -> Mapping[str, valkey.CacheMember]: ...
-
-    def requests_held(self) -> AbstractContextManager[Redirect]: ...
-
-    def work(self, host: str, command: str, seconds: float) -> str: ...
-
-    def command(self, host: str, command: str) -> str: ...
-
-
-class RealCaches(Remote):
+class Caches(Remote):
     group = "caches"
 
     def __init__(self, *access: Any, suffix: str = "", **more: Any) -> None:
@@ -148,4 +136,4 @@ class CacheMembership(Membership):
 
 def service(tier: LiveTier) -> Service:
     suffix = tier.inventory.suffix
-    return CacheService(tier.hosts, RealCaches(*tier.access, suffix=suffix), suffix)
+    return CacheService(tier.hosts, Caches(*tier.access, suffix=suffix), suffix)

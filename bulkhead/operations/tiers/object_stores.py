@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Protocol
 
 from bulkhead.cluster.garage import GarageMember
 from bulkhead.cluster.programs import Program
@@ -26,17 +25,7 @@ STOP = "systemctl stop garage-proxy garage"
 START = "systemctl start garage garage-watch garage-proxy"
 
 
-class ObjectStores(Protocol):
-    """The tier's hosts. Tests have a fake."""
-
-    def members(self, hosts: Sequence[str]) -> Mapping[str, GarageMember]: ...
-
-    def work(self, host: str, command: str, seconds: float) -> str: ...
-
-    def command(self, host: str, command: str) -> str: ...
-
-
-class RealObjectStores(Remote):
+class ObjectStores(Remote):
     group = GROUP
 
     def members(self, hosts: Sequence[str]) -> Mapping[str, GarageMember]:
@@ -106,4 +95,4 @@ class ObjectStoreMembership(Membership):
 
 
 def service(tier: LiveTier) -> Service:
-    return ObjectStoreService(tier.hosts, RealObjectStores(*tier.access))
+    return ObjectStoreService(tier.hosts, ObjectStores(*tier.access))

@@ -20,7 +20,7 @@ from backups import (
 from bulkhead.cluster.haproxy import RuntimeApi
 from bulkhead.cluster.lock import Actions
 from bulkhead.errors import FailedError
-from bulkhead.operations.tiers.databases.members import RealMembers
+from bulkhead.operations.tiers.databases.members import Members
 from bulkhead.operations.tiers.databases.switchover import Switchover, hand_over
 from bulkhead.operations.tiers.load_balancers.hold import hold
 from tests.scenario import wait_until
@@ -50,7 +50,7 @@ def test_refused_switchover_repoints_no_standby():
     [other] = set(MEMBERS) - {primary, candidate}
     receiver = "SELECT pid FROM pg_stat_wal_receiver"
     before = superuser(other, receiver)
-    members = RealMembers(environment(), connections, Actions(connections, None))
+    members = Members(environment(), connections, Actions(connections, None))
     members.switch = lambda *_: "no good candidates have been found"
     with pytest.raises(FailedError):
         hand_over(Switchover(primary, candidate, 0), members)

@@ -11,8 +11,8 @@ from bulkhead.cluster.programs import Probe, Program
 from bulkhead.errors import CommandError, FailedError, RefusedError
 from bulkhead.node.errors import REFUSED
 from bulkhead.operations.commands.database_import.cluster import ImportCluster
-from bulkhead.operations.tiers.databases.members import RealMembers
-from bulkhead.operations.tiers.load_balancers.balancers import RealLoadBalancers
+from bulkhead.operations.tiers.databases.members import Members
+from bulkhead.operations.tiers.load_balancers.balancers import LoadBalancers
 from bulkhead.status import facts
 
 LOCK = SimpleNamespace(require=lambda: None, token=SimpleNamespace(before="fence; {}".format))
@@ -42,12 +42,12 @@ def db1_is_primary(monkeypatch):
 
 def test_facade_covers_its_group():
     ssh = Recorder()
-    assert list(RealMembers(inventory(), ssh, Actions(ssh, None)).inspect()) == ["db1", "db2", "db3"]
+    assert list(Members(inventory(), ssh, Actions(ssh, None)).inspect()) == ["db1", "db2", "db3"]
 
 
 def test_changes_are_fenced_and_reads_are_not():
     ssh = Recorder(stdout="public1 master\n")
-    balancers = RealLoadBalancers(inventory(), ssh, Actions(ssh, LOCK))
+    balancers = LoadBalancers(inventory(), ssh, Actions(ssh, LOCK))
     balancers.drop("lb1", "192.0.2.101")
     assert balancers.state("lb2", "public1") == "master"
     assert ssh.sent == [
@@ -58,7 +58,7 @@ def test_changes_are_fenced_and_reads_are_not():
 
 def test_command_line_for_a_host_of_another_group():
     ssh = Recorder()
-    balancers = RealLoadBalancers(inventory(), ssh, Actions(ssh, None))
+    balancers = LoadBalancers(inventory(), ssh, Actions(ssh, None))
     assert balancers.command("app1", "uptime") == "ssh bulkhead@192.0.2.13 uptime"
 
 

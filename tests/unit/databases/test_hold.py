@@ -10,7 +10,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.haproxy import RuntimeApi
 from bulkhead.cluster.lock import Actions
 from bulkhead.config.inventory import Host
-from bulkhead.operations.tiers.databases.members import DRAIN_SECONDS, RealMembers
+from bulkhead.operations.tiers.databases.members import DRAIN_SECONDS, Members
 from bulkhead.operations.tiers.load_balancers.hold import HOLD_SECONDS, SHOW_PROGRESS, hold
 
 IDLE = "0x1: key=forwarded use=0 exp=0 shard=0 conn_cur=0\n"
@@ -39,6 +39,6 @@ def test_connections_are_held_after_running_requests_have_responded(
 
     monkeypatch.setattr(RuntimeApi, "commands", commands)
     connections = Connections()
-    with RealMembers(inventory(), connections, Actions(connections, None)).clients_held():
+    with Members(inventory(), connections, Actions(connections, None)).clients_held():
         assert first_sent[hold("requests", HOLD_SECONDS)] == 0
         assert first_sent[hold("connections", HOLD_SECONDS)] == pytest.approx(expected_seconds, abs=0.1)

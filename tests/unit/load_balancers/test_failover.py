@@ -28,7 +28,7 @@ from bulkhead.operations.commands.maintenance import load_balancers as upkeep
 from bulkhead.operations.skeleton import machine
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers import failover, handover, move
-from bulkhead.operations.tiers.load_balancers.balancers import Carried, HandOverState, RealLoadBalancers
+from bulkhead.operations.tiers.load_balancers.balancers import Carried, HandOverState, LoadBalancers
 from bulkhead.operations.tiers.load_balancers.move import Move
 from bulkhead.operations.tiers.load_balancers.neighbours import NeighbourTable
 from bulkhead.operations.tiers.load_balancers.readiness import require_ready
@@ -816,9 +816,9 @@ def test_own_address_has_the_family_of_the_virtual_ip(tmp_path: Path) -> None:
     assert real.own("lb1", "2001:db8::101") == "2001:db8::11"
 
 
-def real_balancers(environment: Inventory, connections: Any = None, actions: Any = None) -> RealLoadBalancers:
+def real_balancers(environment: Inventory, connections: Any = None, actions: Any = None) -> LoadBalancers:
     """The real class, with connections that are fake or unused."""
-    return RealLoadBalancers(environment, connections, actions)
+    return LoadBalancers(environment, connections, actions)
 
 
 class FakeSsh:

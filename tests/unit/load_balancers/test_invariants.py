@@ -101,7 +101,7 @@ def test_output_lists_invariants_with_hints(
 ) -> None:
     pair = Balancers()
     pair.neighbours = {} if healthy else {"app1": {V1: MACS["lb2"]}}
-    monkeypatch.setattr(invariants, "RealLoadBalancers", lambda *_: pair)
+    monkeypatch.setattr(invariants, "LoadBalancers", lambda *_: pair)
     code = invariants.run(inventory(), None)  # type: ignore[arg-type]  # uses the fake pair
     output = capsys.readouterr().out
     assert code == (0 if healthy else invariants.BROKEN)

@@ -25,9 +25,9 @@ from bulkhead.errors import (
 from bulkhead.operations.commands.storage import volume_screen, volumes
 from bulkhead.operations.commands.storage.cluster import (
     Outcome,
-    RealStorageCluster,
     Repository,
     RepositoryMove,
+    StorageCluster,
 )
 from bulkhead.operations.commands.storage.volume_screen import combine
 from bulkhead.operations.commands.storage.volumes import (
@@ -332,7 +332,7 @@ def test_volumes_screen_lists_volumes_and_sets_the_exit_code(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     report = answer(volume1={"used_bytes": used_bytes, "write_milliseconds": 3.5})
-    monkeypatch.setattr(RealStorageCluster, "measure", lambda _self: {"app1": report})
+    monkeypatch.setattr(StorageCluster, "measure", lambda _self: {"app1": report})
     monkeypatch.setattr(
         volume_screen,
         "cluster",
@@ -367,8 +367,8 @@ def with_volumes(**changes: Any) -> Inventory:
     return plain_inventory(application=application, volumes=[{**VOLUME, **changes}])
 
 
-def real(wire: Any) -> RealStorageCluster:
-    return RealStorageCluster(with_volumes(), wire, None)
+def real(wire: Any) -> StorageCluster:
+    return StorageCluster(with_volumes(), wire, None)
 
 
 ROW = json.dumps({"name": "alice/x", "kind": "git", "volume": "a", "size_bytes": 5, "frozen_for": ""})
@@ -407,10 +407,10 @@ def test_command_error_is_reported() -> None:
 def test_an_inventory_without_volumes() -> None:
     wire: Any = Wire()
     with pytest.raises(RefusedError, match="no volumes"):
-        RealStorageCluster(plain_inventory(application=FORGE), wire, None)
+        StorageCluster(plain_inventory(application=FORGE), wire, None)
 
 
 def test_invalid_volume_is_named() -> None:
     wire: Any = Wire()
     with pytest.raises(SettingsError, match=r"volumes\.0\.state"):
-        RealStorageCluster(with_volumes(state="full"), wire, None)
+        StorageCluster(with_volumes(state="full"), wire, None)

@@ -14,7 +14,7 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.errors import CancelledError, FailedError, RefusedError, UnreachableError
 from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.databases.members import STATUS, Members, RealMembers, cluster_of, require
+from bulkhead.operations.tiers.databases.members import STATUS, Members, cluster_of, require
 from bulkhead.status.units import byte_count, duration
 from bulkhead.terminal.screen import clock
 
@@ -33,7 +33,7 @@ def operate(operation: Operation, connections: Connections, *, is_full: bool = F
     require(operation.inventory, None)
     # Only the start needs the lock: a backup may take hours, and changes nothing.
     with operation.locked(connections) as actions:
-        members = RealMembers(operation.inventory, connections, actions)
+        members = Members(operation.inventory, connections, actions)
         before = begin(operation, members, "full" if is_full else "incr")
     if before is not None:
         follow(operation, members, before, partial(_pending_backups, operation.inventory, connections))

@@ -15,7 +15,7 @@ from typing import Any
 
 from bulkhead.cluster import fencing, lock
 from bulkhead.cluster.connections import Connections
-from bulkhead.cluster.etcd import Etcd, Store
+from bulkhead.cluster.etcd import Etcd
 from bulkhead.cluster.garage import SERVE_ALONE
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.ssh_settings import ssh_command
@@ -199,14 +199,14 @@ def _uploads_advice(inventory: Inventory, reachable: Collection[str]) -> list[st
     ]
 
 
-def _other_members(store: Store, address: str) -> list[host_facts.EtcdMember]:
+def _other_members(store: Etcd, address: str) -> list[host_facts.EtcdMember]:
     (response,) = store.calls(("cluster/member/list", {}))
     return [
         member for member in host_facts.parse_etcd_members(response["members"]) if member.address != address
     ]
 
 
-def remove_stale_members(store: Store, root: Store, address: str) -> None:
+def remove_stale_members(store: Etcd, root: Etcd, address: str) -> None:
     """Raises FailedError unless the host at `address` ends up as etcd's only member.
 
     Before 3.5.22, --force-new-cluster can leave members behind after a power loss (etcd-io/etcd#20339)."""

@@ -16,7 +16,6 @@ from bulkhead.operations.tiers.databases import stored
 from bulkhead.operations.tiers.databases.members import (
     STATUS,
     Members,
-    RealMembers,
     cluster_of,
     require,
     why_ineligible,
@@ -52,7 +51,7 @@ def operate(operation: Operation, connections: Connections, host: str) -> None:
         if fencing.current(operation.inventory, connections).of(operation.inventory.host(host).node_address):
             _wipe(operation, actions, host)
             return
-        run(operation, RealMembers(operation.inventory, connections, actions), host)
+        run(operation, Members(operation.inventory, connections, actions), host)
 
 
 def _wipe(operation: Operation, actions: Actions, host: str) -> None:

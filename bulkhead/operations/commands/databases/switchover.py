@@ -7,7 +7,6 @@ from bulkhead.errors import CancelledError
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases.members import (
     Members,
-    RealMembers,
     require,
 )
 from bulkhead.operations.tiers.databases.switchover import hand_over, plan, wait_for_return
@@ -18,7 +17,7 @@ from bulkhead.terminal import screen
 def operate(operation: Operation, connections: Connections, host: str | None = None) -> None:
     require(operation.inventory, host)
     with operation.locked(connections) as actions:
-        run(operation, RealMembers(operation.inventory, connections, actions), host)
+        run(operation, Members(operation.inventory, connections, actions), host)
 
 
 def run(operation: Operation, members: Members, host: str | None = None) -> None:

@@ -30,7 +30,7 @@ from bulkhead.operations.commands.deploy.undo import Undo
 from bulkhead.operations.releases.store import live_release
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.stop import stoppable
-from bulkhead.operations.tiers.workers.cluster import RealWorkerCluster, wait_counted
+from bulkhead.operations.tiers.workers.cluster import WorkerCluster, wait_counted
 from bulkhead.terminal import live
 from bulkhead.terminal.live import as_json
 from bulkhead.terminal.text import plural
@@ -153,7 +153,7 @@ def _act(
         finally:
             _draw(inventory, progress, judge, started)
         if plan.is_first and not plan.skipped and prepared.application.queues and inventory.hosts("workers"):
-            wait_counted(RealWorkerCluster(inventory, connections, actions))  # or `status` reports an outage
+            wait_counted(WorkerCluster(inventory, connections, actions))  # or `status` reports an outage
         with ThreadPoolExecutor(1) as background:
             recorded = background.submit(_record, operation, connections, prepared)
             is_renewed = plan.operation != DEPLOY or _renew(operation, connections, prepared)

@@ -9,7 +9,7 @@ from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.service import Report
 from bulkhead.operations.tiers.load_balancers.failover import deadline
-from bulkhead.operations.tiers.load_balancers.own_addresses import OwnAddressService, RealOwnAddresses
+from bulkhead.operations.tiers.load_balancers.own_addresses import OwnAddresses, OwnAddressService
 
 
 def operate(
@@ -20,7 +20,7 @@ def operate(
     seconds = deadline(drain_deadline)
     _require_public(inventory, host, drains=drains)
     with operation.locked(connections) as actions:
-        balancers = RealOwnAddresses(inventory, connections, actions)
+        balancers = OwnAddresses(inventory, connections, actions)
         service = OwnAddressService(inventory, balancers, seconds=seconds)
         node = balancers.inspect()[host]
         if node.unreachable:

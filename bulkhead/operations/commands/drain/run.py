@@ -13,9 +13,9 @@ from bulkhead.errors import SettingsError
 from bulkhead.operations.commands.drain import server, worker
 from bulkhead.operations.commands.drain.request import DrainRequest, command_line
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.app_servers.drain import RealPools
+from bulkhead.operations.tiers.app_servers.drain import Pools
 from bulkhead.operations.tiers.app_servers.pools import ServerPool, all_pools
-from bulkhead.operations.tiers.workers.cluster import RealWorkerCluster
+from bulkhead.operations.tiers.workers.cluster import WorkerCluster
 
 
 def drain(inventory: Inventory, connections: Connections, request: DrainRequest) -> None:
@@ -23,7 +23,7 @@ def drain(inventory: Inventory, connections: Connections, request: DrainRequest)
     with operation.locked(connections, without=request.without_lock, may_go_without=True) as actions:
         # Pools first: a host in both groups keeps running jobs while its sessions finish.
         if _is_server(inventory, request):
-            cluster = RealPools(inventory, connections, actions)
+            cluster = Pools(inventory, connections, actions)
             server.drain(operation, cluster, request, pools)
         for own, workers in _worker_clusters(operation, request, connections, actions):
             worker.run_drain(
@@ -37,7 +37,7 @@ def undrain(inventory: Inventory, connections: Connections, request: DrainReques
         for own, workers in _worker_clusters(operation, request, connections, actions):
             worker.run_undrain(own, workers, request.host, yes=request.yes, dry_run=request.dry_run)
         if _is_server(inventory, request):
-            cluster = RealPools(inventory, connections, actions)
+            cluster = Pools(inventory, connections, actions)
             server.undrain(operation, cluster, request, pools)
 
 
@@ -71,10 +71,10 @@ def _with_workers(inventory: Inventory, request: DrainRequest) -> list[Inventory
 
 def _worker_clusters(
     operation: Operation, request: DrainRequest, connections: Connections, actions: Actions
-) -> Iterator[tuple[Inventory, RealWorkerCluster]]:
+) -> Iterator[tuple[Inventory, WorkerCluster]]:
     """Of several applications, leaves out those whose workers are not meant to run."""
     for own in _with_workers(operation.inventory, request):
-        workers, name = RealWorkerCluster(own, connections, actions), own.application_name
+        workers, name = WorkerCluster(own, connections, actions), own.application_name
         if len(operation.inventory.per_application) > 1:
             releases = [node.release for node in workers.inspect()[0].values() if node.release]
             if releases and not any(release.current for release in releases):

@@ -11,10 +11,10 @@ from bulkhead.operations.commands.drills import budgets
 from bulkhead.operations.commands.drills.drill import Drill
 from bulkhead.operations.commands.drills.faults import FAULTS
 from bulkhead.operations.commands.drills.recovery import HEAL, heal
-from bulkhead.operations.commands.drills.scene import RealScene
+from bulkhead.operations.commands.drills.scene import Scene
 from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.load_balancers.balancers import RealLoadBalancers
+from bulkhead.operations.tiers.load_balancers.balancers import LoadBalancers
 from bulkhead.operations.tiers.load_balancers.failover import deadline, require_vips
 from bulkhead.terminal import tasks
 
@@ -56,8 +56,8 @@ def operate(inventory: Inventory, connections: Connections, request: DrillReques
     require_meant(inventory, request)
     operation = Operation(inventory, f"drill {request.what}", request.yes, request.dry_run)
     with operation.locked(connections) as actions:
-        balancers = RealLoadBalancers(inventory, connections, actions)
-        scene = RealScene(inventory, connections, actions)
+        balancers = LoadBalancers(inventory, connections, actions)
+        scene = Scene(inventory, connections, actions)
         if request.what == HEAL:
             heal(inventory, balancers, scene, drain, yes=request.yes, dry_run=request.dry_run)
             return 0

@@ -6,9 +6,7 @@ import socket
 import threading
 import time
 from collections.abc import Sequence
-from contextlib import AbstractContextManager
 from http.client import HTTPException
-from typing import Protocol
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
@@ -22,7 +20,7 @@ from bulkhead.operations.commands.drills.watch import AddressWatch
 from bulkhead.operations.skeleton.containers import RUNNING, Nodes, Rescue
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.tiers.load_balancers import invariants
-from bulkhead.operations.tiers.load_balancers.balancers import RealLoadBalancers
+from bulkhead.operations.tiers.load_balancers.balancers import LoadBalancers
 from bulkhead.status.outside import Connection, client_context, public_name, ready_path
 
 # A client retransmits a lost SYN after one second and after three.
@@ -42,31 +40,7 @@ COMMAND_SECONDS = 15.0
 REACH_SECONDS = 2.0
 
 
-class Scene(Protocol):
-    """What a drill needs of the cluster. Tests have a fake."""
-
-    def is_healthy(self) -> bool: ...
-
-    def ready(self, fault: Fault, host: str) -> None: ...
-
-    def unasked(self) -> list[str]: ...
-
-    def watch(self) -> AbstractContextManager[AddressWatch]: ...
-
-    def load(self, rate: int) -> AbstractContextManager[Load]: ...
-
-    def strike(self, fault: Fault, host: str, seconds: int) -> None: ...
-
-    def repair(self, fault: Fault, host: str) -> None: ...
-
-    def repair_all(self) -> None: ...
-
-    def wait(self, seconds: float) -> None: ...
-
-    def now(self) -> float: ...
-
-
-class RealScene(Remote):
+class Scene(Remote):
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
         super().__init__(inventory, connections, actions)
         self._lab = Nodes.of(inventory)
@@ -75,7 +49,7 @@ class RealScene(Remote):
 
     def is_healthy(self) -> bool:
         """Whether all invariants hold."""
-        balancers = RealLoadBalancers(self._inventory, self._connections, self._actions)
+        balancers = LoadBalancers(self._inventory, self._connections, self._actions)
         return invariants.check_all(self._inventory.virtual_addresses, balancers).all_hold
 
     def ready(self, fault: Fault, host: str) -> None:

@@ -15,7 +15,6 @@ from bulkhead.operations.tiers.brokers.service import (
     Brokers,
     BrokerService,
     NotNowError,
-    RealBrokers,
     trouble,
 )
 from bulkhead.status.tiers.brokers import facts as broker_facts
@@ -49,7 +48,7 @@ def restart(operation: Operation, connections: Connections) -> None:
             hint="To add them, see docs/brokers.md.",
         )
     with operation.locked(connections) as actions:
-        run(operation, RealBrokers(inventory, connections, actions))
+        run(operation, Brokers(inventory, connections, actions))
 
 
 def run(operation: Operation, brokers: Brokers) -> None:

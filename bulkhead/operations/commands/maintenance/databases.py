@@ -10,7 +10,7 @@ from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.rolling import Claims, Plan, interrupted, roll
 from bulkhead.operations.skeleton.service import Report, Service
 from bulkhead.operations.tiers.catalog import services_of
-from bulkhead.operations.tiers.databases.members import Members, RealMembers, require
+from bulkhead.operations.tiers.databases.members import Members, require
 from bulkhead.operations.tiers.databases.service import DatabaseService, plan
 
 # Security fixes of PostgreSQL and of its libraries apply only after a restart.
@@ -24,7 +24,7 @@ def operate(
     inventory = operation.inventory
     require(inventory, host)
     with operation.locked(connections) as actions:
-        members = RealMembers(inventory, connections, actions)
+        members = Members(inventory, connections, actions)
         services, left_out = services_of(inventory, connections, actions), interrupted(inventory, connections)
         run(operation, members, host, reboots=reboots, services=services, left_out=left_out)
 

@@ -15,7 +15,7 @@ from bulkhead.operations.skeleton.rolling import Action, Claims, Plan, interrupt
 from bulkhead.operations.skeleton.service import Report, Service
 from bulkhead.operations.tiers.catalog import services_of
 from bulkhead.operations.tiers.load_balancers import move
-from bulkhead.operations.tiers.load_balancers.balancers import LoadBalancers, RealLoadBalancers
+from bulkhead.operations.tiers.load_balancers.balancers import LoadBalancers
 from bulkhead.operations.tiers.load_balancers.failover import deadline
 from bulkhead.operations.tiers.load_balancers.invariants import DRAINS_REPORTED, HANDED_OVER
 from bulkhead.operations.tiers.load_balancers.own_addresses import CHECK_HAPROXY, OwnAddressService
@@ -64,7 +64,7 @@ def operate(
 ) -> None:
     inventory, seconds = operation.inventory, deadline(drain_deadline)
     with operation.locked(connections) as actions:
-        balancers = RealLoadBalancers(inventory, connections, actions)
+        balancers = LoadBalancers(inventory, connections, actions)
         upgrades = operation.name == "lb.patch"
         services = services_of(inventory, connections, actions) if upgrades else []
         if operation.name == "lb.restart" and inventory.uses_local_haproxy:

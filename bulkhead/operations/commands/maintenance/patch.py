@@ -8,7 +8,6 @@ import time
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Protocol
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe
@@ -72,15 +71,7 @@ class Needs:
     units: tuple[str, ...] = ()  # that run replaced code
 
 
-class Hosts(machine.Machines, Protocol):
-    """The hosts to patch. Tests have a fake."""
-
-    def survey(self, hosts: Sequence[str]) -> Mapping[str, Needs | Error]: ...
-
-    def needs(self, host: str) -> Needs: ...
-
-
-class RealHosts(Remote):
+class PatchedHosts(Remote):
     def survey(self, hosts: Sequence[str]) -> Mapping[str, Needs | Error]:
         """Refreshes the package lists in parallel, and returns what each host needs."""
         slots = threading.Semaphore(LAB_REFRESHES_AT_ONCE if Nodes.of(self._inventory) else len(hosts))
@@ -106,7 +97,7 @@ def operate(operation: Operation, connections: Connections, request: Request) ->
     with operation.locked(connections) as actions:
         if actions.lock and len(inventory.hosts("databases")) == 1:
             actions.lock.expect_outage()
-        hosts = RealHosts(inventory, connections, actions)
+        hosts = PatchedHosts(inventory, connections, actions)
         services = services_of(inventory, connections, actions, drain_seconds=seconds)
         run(operation, hosts, services, request, past_operations(inventory, connections))
 
@@ -137,7 +128,11 @@ def in_order(hosts: Sequence[str], services: Sequence[Service]) -> list[str]:
 
 
 def run(
-    operation: Operation, hosts: Hosts, services: Sequence[Service], request: Request, past: Sequence[Entries]
+    operation: Operation,
+    hosts: PatchedHosts,
+    services: Sequence[Service],
+    request: Request,
+    past: Sequence[Entries],
 ) -> None:
     names = selected(operation.inventory, request.target)
     out = left_out(past, operation.inventory.everyone)
@@ -200,7 +195,7 @@ def run(
 
 
 def _survey(
-    hosts: Hosts, names: Sequence[str], out: Container[str]
+    hosts: PatchedHosts, names: Sequence[str], out: Container[str]
 ) -> tuple[dict[str, Needs], dict[str, str]]:
     """What each host needs, and why the others are down. Raises RefusedError if apt fails on a host."""
     needs, down = {}, {}

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from bulkhead.operations.skeleton import machine
-from bulkhead.operations.skeleton.machine import UPDATE, UPGRADE_SECONDS, Machines
+from bulkhead.operations.skeleton.facade import Remote
+from bulkhead.operations.skeleton.machine import UPDATE, UPGRADE_SECONDS
 from bulkhead.operations.skeleton.rolling import Action, services_for
 from bulkhead.operations.skeleton.service import Report, Service
 
 
 def upgrade_action(
-    machines: Machines,
+    machines: Remote,
     services: Sequence[Service],
     activate: Callable[[str, Report], None] | None = None,
     *,

@@ -9,7 +9,6 @@ from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.rolling import Action, Plan, roll
 from bulkhead.operations.skeleton.service import Report
 from bulkhead.operations.tiers.workers.cluster import (
-    RealWorkerCluster,
     WorkerCluster,
     require_brokers,
     require_node,
@@ -40,7 +39,7 @@ def plan_restart(cluster: WorkerCluster) -> tuple[list[str], list[str]]:
 
 def restart(operation: Operation, connections: Connections) -> None:
     with operation.locked(connections) as actions:
-        run_restart(operation, RealWorkerCluster(operation.inventory, connections, actions))
+        run_restart(operation, WorkerCluster(operation.inventory, connections, actions))
 
 
 def run_restart(operation: Operation, cluster: WorkerCluster) -> None:

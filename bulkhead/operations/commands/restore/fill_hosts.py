@@ -31,7 +31,7 @@ from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
 from bulkhead.operations.tiers.databases.restore.plan import SPARE_BYTES, DatabaseHost
 from bulkhead.operations.tiers.databases.restore.program import Order
 from bulkhead.operations.tiers.databases.restore.source import Backup
-from bulkhead.operations.tiers.workers.cluster import RealWorkerCluster, require_node
+from bulkhead.operations.tiers.workers.cluster import WorkerCluster, require_node
 from bulkhead.status.units import byte_count
 from bulkhead.terminal import streams
 
@@ -229,7 +229,7 @@ class TargetEnvironment(Remote):
         self._has_old_cache = False
         self._in_service: list[Host] = []
         if self.workers:
-            cluster = RealWorkerCluster(inventory, connections, actions)
+            cluster = WorkerCluster(inventory, connections, actions)
             nodes, _ = cluster.inspect()
             self.workers = [host for host in self.workers if not (own_data and nodes[host.name].unreachable)]
             for host in self.workers:
@@ -309,13 +309,13 @@ class TargetEnvironment(Remote):
 
     def drain(self, record: ledger.Record) -> None:
         """Returns when no worker, scheduler, process or timer runs."""
-        cluster = RealWorkerCluster(self._inventory, self._connections, self._actions)
+        cluster = WorkerCluster(self._inventory, self._connections, self._actions)
         outcomes = self._connections.map_hosts(self.workers, lambda host: cluster.drain(host.name))
         record("drained", hosts=list(answers_of(outcomes, doing="Stopping the workers")))
 
     def resume(self) -> list[str]:
         """Undoes `drain`, except on hosts that were drained before. Returns those."""
-        cluster = RealWorkerCluster(self._inventory, self._connections, self._actions)
+        cluster = WorkerCluster(self._inventory, self._connections, self._actions)
         outcomes = self._connections.map_hosts(self._in_service, lambda host: cluster.undrain(host.name))
         answers_of(outcomes, doing="Starting the workers")
         return [host.name for host in self.workers if host not in self._in_service]

@@ -11,7 +11,7 @@ import json
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
@@ -59,18 +59,6 @@ class Outcome:
     frozen_milliseconds: int = 0
 
 
-class StorageCluster(Protocol):
-    """The repositories and volumes that the operations work on. Tests have a fake."""
-
-    volumes: Mapping[str, str]  # id -> state, from the inventory
-
-    def inspect(self, *names: str, volume: str = "") -> tuple[list[Repository], list[RepositoryMove]]: ...
-
-    def move(self, names: Sequence[str], target: str) -> list[Outcome]: ...
-
-    def confirm(self, volume: str) -> list[Outcome]: ...
-
-
 Row = TypeVar("Row", Repository, RepositoryMove, Outcome)
 
 
@@ -80,7 +68,7 @@ def _parse(kind: type[Row], row: Mapping[str, Any]) -> Row:
     return kind(**{name: value for name, value in row.items() if name in names})
 
 
-class RealStorageCluster(Remote):
+class StorageCluster(Remote):
     """The storage command on an inventory's application servers, over SSH."""
 
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions | None) -> None:

@@ -15,7 +15,7 @@ from bulkhead.cluster.connections import cluster
 from bulkhead.config.environment import Volume
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, HostError
-from bulkhead.operations.commands.storage.cluster import DOCS, RealStorageCluster
+from bulkhead.operations.commands.storage.cluster import DOCS, StorageCluster
 from bulkhead.status.codes import Code
 from bulkhead.status.judge import Finding
 from bulkhead.status.render import verdict
@@ -131,7 +131,7 @@ def combine(volumes: Iterable[Volume], answers: Mapping[str, Mapping[str, Any] |
 
 def run(*, as_json: bool = False) -> int:
     with cluster() as (inventory, connections):
-        answers = RealStorageCluster(inventory, connections, None).measure()
+        answers = StorageCluster(inventory, connections, None).measure()
         rows = combine(inventory.checked_volumes(), answers)
     findings = tuple(finding for row in rows for finding in row.findings)
     code = exit_code_of(findings)

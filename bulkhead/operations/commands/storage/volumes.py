@@ -12,7 +12,6 @@ from bulkhead.errors import CancelledError, FailedError, HostError, RefusedError
 from bulkhead.operations.commands.storage.cluster import (
     PARALLEL,
     Outcome,
-    RealStorageCluster,
     Repository,
     StorageCluster,
 )
@@ -53,7 +52,7 @@ def left(done: int, total: int, seconds: float) -> str:
 
 def move(operation: Operation, connections: Connections, name: str, target: str) -> None:
     with operation.locked(connections) as actions:
-        run_move(operation, RealStorageCluster(operation.inventory, connections, actions), name, target)
+        run_move(operation, StorageCluster(operation.inventory, connections, actions), name, target)
 
 
 def run_move(operation: Operation, cluster: StorageCluster, name: str, target: str) -> None:
@@ -97,7 +96,7 @@ def run_move(operation: Operation, cluster: StorageCluster, name: str, target: s
 
 def evacuate(operation: Operation, connections: Connections, volume: str) -> None:
     with operation.locked(connections) as actions:
-        run_evacuate(operation, RealStorageCluster(operation.inventory, connections, actions), volume)
+        run_evacuate(operation, StorageCluster(operation.inventory, connections, actions), volume)
 
 
 def run_evacuate(operation: Operation, cluster: StorageCluster, volume: str) -> None:
@@ -192,7 +191,7 @@ def _move_all(operation: Operation, cluster: StorageCluster, repositories: list[
 
 def confirm(operation: Operation, connections: Connections, volume: str) -> None:
     with operation.locked(connections) as actions:
-        run_confirm(operation, RealStorageCluster(operation.inventory, connections, actions), volume)
+        run_confirm(operation, StorageCluster(operation.inventory, connections, actions), volume)
 
 
 def run_confirm(operation: Operation, cluster: StorageCluster, volume: str) -> None:

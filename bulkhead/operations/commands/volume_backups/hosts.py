@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from itertools import chain
-from typing import Any, Protocol
+from typing import Any
 
 from bulkhead.cluster import volume_backups
 from bulkhead.cluster.connections import Connections
@@ -72,21 +72,7 @@ class Order:
     only_if_lost: bool = False
 
 
-class VolumeHosts(Protocol):
-    """Tests have a fake."""
-
-    hosts: Mapping[str, str]  # by volume
-
-    def inspect(self, volume: str) -> VolumeSnapshots: ...
-
-    def begin(self, order: Order) -> None: ...
-
-    def start(self, volume: str, what: str) -> None: ...
-
-    def state(self, volume: str) -> Mapping[str, Any]: ...
-
-
-class RealVolumeHosts(Remote):
+class VolumeHosts(Remote):
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
         super().__init__(inventory, connections, actions)
         usual, standbys = (volume_backups.hosts(inventory, down) for down in ((), inventory.everyone))

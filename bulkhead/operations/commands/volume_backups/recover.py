@@ -10,7 +10,7 @@ from typing import Any
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.errors import FailedError, RefusedError
-from bulkhead.operations.commands.volume_backups.hosts import Order, RealVolumeHosts, VolumeHosts
+from bulkhead.operations.commands.volume_backups.hosts import Order, VolumeHosts
 from bulkhead.operations.commands.volume_backups.restore import describe, order_id, wait_for_restore
 from bulkhead.operations.skeleton.moment import moment_of
 from bulkhead.operations.skeleton.operation import Operation
@@ -26,7 +26,7 @@ def recover_volumes(
     The caller holds the lock. A volume that has its files is left alone, and no file is ever overwritten, so
     it can be repeated. A dry run only prints the plan.
     """
-    cluster = RealVolumeHosts(operation.inventory, connections, actions)
+    cluster = VolumeHosts(operation.inventory, connections, actions)
     if cluster.hosts and not backups.has_place(operation.inventory):
         operation.say("Skipped the volumes: this environment has no backup repository.")
         return

@@ -22,7 +22,6 @@ from bulkhead.operations.commands.volume_backups.hosts import (
     POLL_SECONDS,
     PROGRAM,
     Order,
-    RealVolumeHosts,
     Snapshot,
     VolumeHosts,
     VolumeSnapshots,
@@ -65,12 +64,10 @@ class Choice:
 
 def operate(operation: Operation, connections: Connections, request: RestoreRequest) -> None:
     with operation.locked(connections) as actions:
-        cluster = RealVolumeHosts(operation.inventory, connections, actions)
+        cluster = VolumeHosts(operation.inventory, connections, actions)
         order = begin(operation, cluster, request)
     if order is not None:
-        follow(
-            operation, RealVolumeHosts(operation.inventory, connections, Actions(connections, None)), order
-        )
+        follow(operation, VolumeHosts(operation.inventory, connections, Actions(connections, None)), order)
 
 
 def choose(available: VolumeSnapshots, moment: float) -> Choice:

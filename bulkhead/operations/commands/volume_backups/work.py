@@ -14,7 +14,6 @@ from bulkhead.errors import CancelledError, FailedError, RefusedError, SettingsE
 from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.volume_backups.hosts import (
     POLL_SECONDS,
-    RealVolumeHosts,
     VolumeHosts,
     require,
 )
@@ -48,14 +47,14 @@ def _operate(
 ) -> None:
     # Only the start needs the lock: a backup may take hours, and changes nothing.
     with operation.locked(connections) as actions:
-        cluster = RealVolumeHosts(operation.inventory, connections, actions)
+        cluster = VolumeHosts(operation.inventory, connections, actions)
         if volume is not None:
             require(cluster, volume)
         elif not cluster.hosts:
             raise RefusedError("The inventory has no volumes to back up.")
         follow = run(operation, cluster, [volume] if volume else list(cluster.hosts))
     if follow is not None:
-        follow(RealVolumeHosts(operation.inventory, connections, Actions(connections, None)))
+        follow(VolumeHosts(operation.inventory, connections, Actions(connections, None)))
 
 
 def run_backup(

@@ -8,7 +8,6 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from itertools import product
-from typing import Protocol
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.haproxy import Server
@@ -39,20 +38,7 @@ POLL_SECONDS = 0.5
 NO_BALANCER = "no load balancer responds"
 
 
-class Pools(Protocol):
-    """The pools on the load balancers. Tests use a fake."""
-
-    pools: tuple[ServerPool, ...]
-    has_balancers: bool  # in the inventory; they may still be unreachable
-
-    def mark(self, mark: str, host: str, pools: Sequence[ServerPool]) -> Sequence[str]: ...
-
-    def balancers(self) -> Balancers: ...
-
-    def sessions(self, host: str, pools: Sequence[ServerPool]) -> int: ...
-
-
-class RealPools(Remote):
+class Pools(Remote):
     def __init__(
         self,
         inventory: Inventory,

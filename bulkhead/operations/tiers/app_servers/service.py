@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
 from bulkhead.operations.skeleton.service import STATUS, LiveTier, Report, Service
-from bulkhead.operations.tiers.app_servers.drain import Pools, RealPools, wait_for_sessions, wait_for_state
+from bulkhead.operations.tiers.app_servers.drain import Pools, wait_for_sessions, wait_for_state
 from bulkhead.operations.tiers.app_servers.pools import ServerPool, serving
 
 
@@ -81,4 +81,4 @@ class AppServerService(Service):
 
 
 def service(tier: LiveTier) -> Service:
-    return AppServerService(tier.hosts, RealPools(*tier.access))
+    return AppServerService(tier.hosts, Pools(*tier.access))

@@ -22,7 +22,7 @@ from bulkhead.operations.releases.manifest import Release, Say
 from bulkhead.operations.releases.program import START_DEADLINE_SECONDS, call
 from bulkhead.operations.releases.store.staging import stage
 from bulkhead.operations.tiers.app_servers.drain import (
-    RealPools,
+    Pools,
     wait_for_states,
 )
 from bulkhead.operations.tiers.application import checks, live_settings
@@ -41,7 +41,7 @@ CHECK_SECONDS = 180  # more than the program's own limit
 Results = Mapping[str, str | Error]  # each host's output
 
 
-class DeployCluster(RealPools):
+class DeployCluster(Pools):
     def __init__(
         self,
         inventory: Inventory,

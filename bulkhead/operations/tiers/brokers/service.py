@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Protocol
 
 from bulkhead.cluster import rabbitmq
 from bulkhead.cluster.programs import Program
@@ -21,20 +20,6 @@ PROGRAM = Program("rabbitmq-member")
 WAIT_SECONDS = 180  # default of the role; the program waits twice, before and after the restart
 SETTLE_SECONDS = 60.0
 MAJORITY_OF_HOSTS = 3
-
-
-class Brokers(Protocol):
-    """The brokers that the operation works on. Tests have a fake."""
-
-    def inspect(self) -> Mapping[str, HostFacts]: ...
-
-    def restart(self, host: str) -> None: ...
-
-    def drain(self, host: str) -> None: ...
-
-    def revive(self, host: str) -> None: ...
-
-    def command(self, host: str, command: str) -> str: ...
 
 
 class BrokerService(Service):
@@ -147,7 +132,7 @@ class NotNowError(HostError):
     """The host's program refused to restart the broker, and changed nothing."""
 
 
-class RealBrokers(Facade):
+class Brokers(Facade):
     """The brokers of an inventory, over SSH."""
 
     group = "brokers"
@@ -174,4 +159,4 @@ class RealBrokers(Facade):
 
 
 def service(tier: LiveTier) -> Service:
-    return BrokerService(tier.hosts, RealBrokers(*tier.access))
+    return BrokerService(tier.hosts, Brokers(*tier.access))

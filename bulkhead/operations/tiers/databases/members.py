@@ -7,7 +7,6 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, contextmanager
-from typing import Protocol
 
 from bulkhead.cluster import patroni
 from bulkhead.cluster.programs import Probe
@@ -15,7 +14,7 @@ from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.databases.follow import FOLLOW
-from bulkhead.operations.skeleton.facade import Facade, Hosts
+from bulkhead.operations.skeleton.facade import Facade
 from bulkhead.operations.tiers.load_balancers.hold import Redirect, clients_held
 from bulkhead.status.host_facts import HostFacts
 
@@ -31,19 +30,7 @@ done"""
 DRAIN_SECONDS = 5.0
 
 
-class Members(Hosts, Protocol):
-    """The members that an operation works on. Tests have a fake."""
-
-    def clients_held(self) -> AbstractContextManager[Redirect]: ...
-
-    def switch(self, leader: str, candidate: str, seconds: float) -> str: ...
-
-    def prepare_follow(
-        self, old: str, new: str, seconds: float
-    ) -> AbstractContextManager[Callable[[], None]]: ...
-
-
-class RealMembers(Facade):
+class Members(Facade):
     """The members of an inventory, over SSH."""
 
     group = "databases"
@@ -80,7 +67,7 @@ class RealMembers(Facade):
             thread.join(FOLLOW_SECONDS)
 
 
-class OnlyMember(RealMembers):
+class OnlyMember(Members):
     """A single database host whose Patroni must restart, and PostgreSQL with it."""
 
     def switch(self, leader: str, candidate: str, seconds: float) -> str:

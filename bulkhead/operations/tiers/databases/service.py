@@ -8,7 +8,7 @@ from bulkhead.errors import FailedError, RefusedError
 from bulkhead.operations.skeleton.machine import PREVIEW, UPGRADE_SECONDS
 from bulkhead.operations.skeleton.service import LiveTier, Report, Service, wait_until_passes
 from bulkhead.operations.tiers.databases import switchover
-from bulkhead.operations.tiers.databases.members import Members, RealMembers, require_healthy
+from bulkhead.operations.tiers.databases.members import Members, require_healthy
 
 RETURN_SECONDS = 600.0
 QUORUM_OF_HOSTS = 3
@@ -87,4 +87,4 @@ def plan(members: Members, host: str | None) -> tuple[list[str], str]:
 
 
 def service(tier: LiveTier) -> Service:
-    return DatabaseService(tier.hosts, RealMembers(*tier.access))
+    return DatabaseService(tier.hosts, Members(*tier.access))

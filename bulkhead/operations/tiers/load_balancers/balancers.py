@@ -7,16 +7,16 @@ import json
 import shlex
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any
 
 from bulkhead.cluster.connections import answers_of
 from bulkhead.cluster.programs import Program, Runner
 from bulkhead.config.inventory import VirtualAddress
 from bulkhead.errors import Error, FailedError, SettingsError
 from bulkhead.node.load_balancers.cloud_addresses import STATE
-from bulkhead.operations.skeleton.facade import Facade, Hosts
+from bulkhead.operations.skeleton.facade import Facade
 from bulkhead.operations.tiers.load_balancers import neighbours
 from bulkhead.operations.tiers.load_balancers.hold import clients_held
 from bulkhead.operations.tiers.load_balancers.neighbours import NeighbourTable
@@ -79,50 +79,7 @@ def parse(data: Mapping[str, Any]) -> HandOverState:
     )
 
 
-class LoadBalancers(Hosts, Protocol):
-    """The load balancers that the operations work on. Tests have a fake."""
-
-    def hand_over_states(self) -> Mapping[str, HandOverState]: ...
-
-    def wires(self) -> Mapping[str, NeighbourTable | None]: ...
-
-    def connections(self, hosts: Collection[str]) -> Mapping[str, OpenConnections | Error]: ...
-
-    def owners(self, address: str) -> list[str]: ...
-
-    def carry(self, host: str, address: str, of: str, seconds: int) -> None: ...
-
-    def keep(self, host: str, address: str, seconds: int) -> None: ...
-
-    def end(self, host: str, address: str) -> None: ...
-
-    def drop(self, host: str, address: str) -> None: ...
-
-    def farewell(self, host: str) -> None: ...
-
-    def has_long_transactions(self) -> bool: ...
-
-    def requests_paused(self) -> AbstractContextManager[None]: ...
-
-    @property
-    def pauses(self) -> Sequence[tuple[float, float]]: ...
-
-    def hold(self, name: str, hosts: list[str]) -> None: ...
-
-    def release(self, name: str, hosts: list[str]) -> None: ...
-
-    def state(self, host: str, name: str) -> str: ...
-
-    def ask(self, address: VirtualAddress) -> Answer: ...
-
-    def own(self, host: str, address: str) -> str: ...
-
-    def in_place(self, host: str, name: str) -> bool: ...
-
-    def misplaced(self, address: VirtualAddress, owner: HostFacts) -> str: ...
-
-
-class RealLoadBalancers(Facade):
+class LoadBalancers(Facade):
     """The load balancers of an inventory, over SSH."""
 
     group = "load_balancers"

@@ -9,7 +9,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.config.inventory import Inventory, VirtualAddress
 from bulkhead.config.problem import listed
-from bulkhead.operations.tiers.load_balancers.balancers import HandOverState, LoadBalancers, RealLoadBalancers
+from bulkhead.operations.tiers.load_balancers.balancers import HandOverState, LoadBalancers
 from bulkhead.operations.tiers.load_balancers.move import owners_of
 from bulkhead.operations.tiers.load_balancers.neighbours import NeighbourTable
 from bulkhead.operations.tiers.load_balancers.readiness import (
@@ -202,7 +202,7 @@ def judge(
 
 def run(inventory: Inventory, connections: Connections) -> int:
     output = screen.console()
-    balancers = RealLoadBalancers(inventory, connections, Actions(connections, None))
+    balancers = LoadBalancers(inventory, connections, Actions(connections, None))
     report = check_all(inventory.virtual_addresses, balancers)
     for invariant, violations in report.broken.items():
         output.print(f"{'!!' if violations else 'ok'} {invariant}", markup=False)

@@ -14,7 +14,7 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.config.tiers import DNS_UNIT
 from bulkhead.errors import FailedError, RefusedError
 from bulkhead.node.waiting import poll_until
-from bulkhead.operations.skeleton.facade import Facade, Hosts
+from bulkhead.operations.skeleton.facade import Facade
 from bulkhead.operations.skeleton.service import POLL_SECONDS, START_SECONDS, STATUS, Report, Service
 from bulkhead.operations.tiers.load_balancers.failover import DRAIN_SECONDS
 
@@ -29,12 +29,12 @@ DNS_LOG = f"bulkhead logs load_balancers --unit {DNS_UNIT}"
 OPEN_CONNECTIONS = "ss --no-header --tcp --numeric state established state fin-wait-1 state close-wait"
 
 
-class RealOwnAddresses(Facade):
+class OwnAddresses(Facade):
     group = "load_balancers"
 
 
 class OwnAddressService(Service):
-    def __init__(self, inventory: Inventory, hosts: Hosts, *, seconds: int | None = None) -> None:
+    def __init__(self, inventory: Inventory, hosts: Facade, *, seconds: int | None = None) -> None:
         """`seconds`: how long connections may take to finish."""
         super().__init__("load_balancers", (host.name for host in inventory.hosts("load_balancers")))
         self._hosts = hosts

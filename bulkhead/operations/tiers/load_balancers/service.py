@@ -20,14 +20,13 @@ from bulkhead.operations.tiers.load_balancers import checks, move
 from bulkhead.operations.tiers.load_balancers.balancers import (
     KEEPALIVED_STATE,
     LoadBalancers,
-    RealLoadBalancers,
 )
 from bulkhead.operations.tiers.load_balancers.failover import Choose, drain_seconds, perform, plan
 from bulkhead.operations.tiers.load_balancers.move import owners_of
 from bulkhead.operations.tiers.load_balancers.own_addresses import (
     CHECK_HAPROXY,
+    OwnAddresses,
     OwnAddressService,
-    RealOwnAddresses,
 )
 from bulkhead.status.host_facts import HostFacts
 
@@ -176,6 +175,6 @@ def order(
 def service(tier: LiveTier) -> Service:
     inventory, seconds = tier.inventory, tier.drain_seconds
     if inventory.serves_own_addresses:
-        return OwnAddressService(inventory, RealOwnAddresses(*tier.access), seconds=seconds)
-    balancers, cloud = RealLoadBalancers(*tier.access), partial(public_balancer, inventory)
+        return OwnAddressService(inventory, OwnAddresses(*tier.access), seconds=seconds)
+    balancers, cloud = LoadBalancers(*tier.access), partial(public_balancer, inventory)
     return LoadBalancerService(tier.hosts, inventory.virtual_addresses, balancers, cloud, seconds=seconds)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Protocol
 
 from bulkhead.cluster import ledger, rabbitmq
 from bulkhead.cluster.connections import Connections
@@ -112,23 +111,7 @@ class Tier:
         )
 
 
-class WorkerCluster(Protocol):
-    """The worker hosts and brokers that the operations act on. Tests use a fake."""
-
-    tier: Tier
-
-    def inspect(self) -> tuple[Mapping[str, HostFacts], rabbitmq.BrokerCluster | None]: ...
-
-    def drain(self, host: str) -> str: ...
-
-    def undrain(self, host: str) -> str: ...
-
-    def restart(self, host: str) -> str: ...
-
-    def command(self, host: str, command: str) -> str: ...
-
-
-class RealWorkerCluster(Remote):
+class WorkerCluster(Remote):
     """The worker hosts and brokers of an inventory, over SSH."""
 
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:

@@ -9,7 +9,6 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
 from bulkhead.operations.skeleton.service import LiveTier, Report, Service
 from bulkhead.operations.tiers.workers.cluster import (
-    RealWorkerCluster,
     WorkerCluster,
     last_of,
     require_brokers,
@@ -69,4 +68,4 @@ class WorkerService(Service):
 def service(tier: LiveTier) -> Service:
     if not needs_workers(tier.inventory.application):
         return tier.without_drain()
-    return WorkerService(tier.hosts, RealWorkerCluster(*tier.access), tier.inventory.suffix)
+    return WorkerService(tier.hosts, WorkerCluster(*tier.access), tier.inventory.suffix)
