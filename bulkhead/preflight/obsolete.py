@@ -10,13 +10,8 @@ import yaml
 from bulkhead.config import project_file
 from bulkhead.config.description.checks import OBSOLETE_FIELDS, OBSOLETE_WAIVERS
 from bulkhead.config.problem import Problem
+from bulkhead.preflight.removed_variables import REMOVED_VARIABLES
 from bulkhead.preflight.typos import is_variable, keys_in
-
-VARIABLES = (
-    *("base_disk_budget", "gunicorn_disk_budget", "volume_backups_disk_budget"),
-    *("journal_upload_enabled", "pki_renew_on_deploy"),
-    *("etcd_version", "etcd_old_patroni", "postgres_patroni", "postgres_slow_statement_milliseconds"),
-)
 
 
 def obsolete(files: Iterable[Path]) -> Iterator[Problem]:
@@ -26,7 +21,7 @@ def obsolete(files: Iterable[Path]) -> Iterator[Problem]:
     for file in files:
         for parents, key, value, _ in keys_in(file.read_text("utf-8", errors="replace")):
             where, in_checks = f"{file}:{key.start_mark.line + 1}", parents[-2:] == ("application", "checks")
-            if key.value in VARIABLES and is_variable(file, parents):
+            if key.value in REMOVED_VARIABLES and is_variable(file, parents):
                 yield _problem(where, key.value)
             elif key.value == "rabbitmq_version" and is_variable(file, parents) and _is_empty(value):
                 yield _problem(where, "an empty rabbitmq_version")

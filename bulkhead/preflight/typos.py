@@ -13,6 +13,7 @@ import yaml
 from bulkhead.config.places import FILES
 from bulkhead.config.problem import Problem
 from bulkhead.config.tiers import TIERS
+from bulkhead.preflight.removed_variables import REMOVED_VARIABLES
 
 SIMILARITY = 0.9
 CONNECTION = (
@@ -50,7 +51,7 @@ def typos(files: Iterable[Path], names: Iterable[str]) -> Iterator[Problem]:
                 yield Problem(where, message, name, "Merge the two.")
             elif file.name == "hosts.yml" and parents[-1:] == ("children",):
                 yield from _near_miss(where, name, TIERS, "group")
-            elif name not in used and is_variable(file, parents):
+            elif name not in used and name not in REMOVED_VARIABLES and is_variable(file, parents):
                 yield from _near_miss(where, name, known, "variable")
 
 

@@ -16,9 +16,6 @@ celery_start_deadline_seconds: 120
 # The scheduler only holds a few rows and messages.
 celery_beat_memory_megabytes: 256
 
-# Time for the scheduler to finish writing and release its lease.
-celery_beat_drain_deadline_seconds: 15
-
 # Limit on the processes and threads of one queue's worker, including those that tasks start (git, hg).
 celery_tasks_max: 256
 

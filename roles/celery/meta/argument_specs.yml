@@ -105,10 +105,6 @@ argument_specs:
         type: int
         default: 256
         description: Memory limit of the scheduler.
-      celery_beat_drain_deadline_seconds:
-        type: int
-        default: 15
-        description: Time for the scheduler to finish writing and release its lease when it stops.
       celery_tasks_max:
         type: int
         default: 256

@@ -6,4 +6,7 @@ __celery_release_settings:
 __celery_beat_service:
   name: beat
   start_deadline_seconds: "{{ celery_start_deadline_seconds }}"
-  drain_deadline_seconds: "{{ celery_beat_drain_deadline_seconds }}"
+  drain_deadline_seconds: "{{ __celery_beat_drain_deadline_seconds }}"
+
+# Time for the scheduler to finish writing and release its lease.
+__celery_beat_drain_deadline_seconds: 15

@@ -7,9 +7,6 @@
 # Only root can change its own password, so the role needs the one that etcd still has.
 etcd_previous_root_passwords: []
 
-# This host's address, as in the list of members.
-etcd_address: "{{ node_address }}"
-
 # Path of your own `etcd` binary on the controller, relative to the project. Empty: the release that Bulkhead pins. A
 # change causes a rolling restart.
 etcd_program: ""
@@ -32,13 +29,6 @@ etcd_election_milliseconds: 1500
 
 # Above this size etcd refuses writes. Leases, locks and the ledger need far less. Memory use grows with the size.
 etcd_quota_megabytes: 512
-
-# Age at which old revisions are removed. Patroni writes several every few seconds.
-etcd_compaction_hours: 1
-
-# Directory of the host's key and certificates, and the group that can read the key (role pki).
-etcd_pki_directory: /etc/bulkhead/pki
-etcd_pki_group: bulkhead-pki
 
 # Maximum time for a start, a restart or a join before the run fails.
 etcd_wait_seconds: 90

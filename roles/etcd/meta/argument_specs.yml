@@ -24,10 +24,6 @@ argument_specs:
             type: str
             required: true
             description: Internal address of the host.
-      etcd_address:
-        type: str
-        default: "{{ node_address }}"
-        description: This host's address, as in the list of members.
       etcd_program:
         type: str
         default: ""
@@ -87,18 +83,6 @@ argument_specs:
         type: int
         default: 512
         description: Maximum size of the database. Above it, etcd refuses writes.
-      etcd_compaction_hours:
-        type: int
-        default: 1
-        description: Age at which old revisions are removed, in hours.
-      etcd_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory with ca.crt, node.crt and node.key.
-      etcd_pki_group:
-        type: str
-        default: bulkhead-pki
-        description: Group that can read node.key.
       etcd_wait_seconds:
         type: int
         default: 90

@@ -3,7 +3,7 @@
 - name: Let later converges check the users
   bulkhead_check:
     output_of: >-
-      curl --silent --fail --noproxy '*' --cacert {{ etcd_pki_directory | quote }}/ca.crt
+      curl --silent --fail --noproxy '*' --cacert {{ pki_directory | quote }}/ca.crt
       https://{{ etcd_members[0].address }}:2379/metrics | grep '^etcd_debugging_auth_revision '
   run_once: true
 
@@ -11,7 +11,7 @@
 - name: Configure users, their prefixes and authentication
   etcd_access:
     endpoints: "{{ etcd_members | map(attribute='address') | map('regex_replace', '^(.*)$', '\\1:2379') }}"
-    ca_path: "{{ etcd_pki_directory }}/ca.crt"
+    ca_path: "{{ pki_directory }}/ca.crt"
     root_password: "{{ etcd_root_password }}"
     previous_root_passwords: "{{ etcd_previous_root_passwords }}"
     users: "{{ etcd_users }}"

@@ -3,7 +3,7 @@
 - name: Check whether the members with data have a quorum among themselves
   ansible.builtin.uri:
     url: "{{ __etcd_client_url }}/health"
-    ca_path: "{{ etcd_pki_directory }}/ca.crt"
+    ca_path: "{{ pki_directory }}/ca.crt"
     timeout: 5
   check_mode: false # read-only
   failed_when: false # the next task uses the result

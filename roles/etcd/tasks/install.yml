@@ -9,7 +9,7 @@
 - name: Let etcd read the host's key
   ansible.builtin.user:
     name: etcd
-    groups: "{{ etcd_pki_group }}"
+    groups: "{{ pki_group }}"
     append: true
     create_home: false
     system: true

@@ -6,11 +6,11 @@
 - name: Add the new member to the cluster
   etcd_member:
     endpoints: "{{ __etcd_other_endpoints }}"
-    ca_path: "{{ etcd_pki_directory }}/ca.crt"
+    ca_path: "{{ pki_directory }}/ca.crt"
     root_password: "{{ etcd_root_password }}"
     previous_root_passwords: "{{ etcd_previous_root_passwords }}"
     name: "{{ inventory_hostname }}"
-    peer_url: https://{{ etcd_address }}:2380
+    peer_url: https://{{ node_address }}:2380
   register: __etcd_member
   # etcd accepts a member only when all others have been connected for five seconds.
   until: __etcd_member is success or __etcd_member.msg is not search('unhealthy cluster|not enough started members')

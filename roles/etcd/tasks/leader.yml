@@ -5,7 +5,7 @@
       - "{{ {'etcd-leader': 'Restart etcd-leader'} | node_programs }}"
       - path: "{{ __etcd_leader_settings }}"
         content: >-
-          {{ {'endpoint': etcd_address ~ ':2379', 'ca_path': etcd_pki_directory ~ '/ca.crt',
+          {{ {'endpoint': node_address ~ ':2379', 'ca_path': pki_directory ~ '/ca.crt',
               'password': etcd_root_password} | to_json }}
         mode: "0600"
         secret: true

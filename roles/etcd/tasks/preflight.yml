@@ -3,7 +3,7 @@
   ansible.builtin.assert:
     that:
       - etcd_members | length is odd
-      - __etcd_own_entry == [etcd_address]
+      - __etcd_own_entry == [node_address]
       - etcd_members | map(attribute='address') | unique | length == etcd_members | length
       - etcd_election_milliseconds >= 10 * etcd_heartbeat_milliseconds
       - etcd_users | rejectattr('prefix', 'match', '/.*/$') | length == 0
@@ -19,7 +19,7 @@
          ~ etcd_users | map(attribute='prefix') | join(', ') ~ '.'
          if etcd_users | rejectattr('prefix', 'match', '/.*/$') | length > 0
          else 'etcd_members has the addresses ' ~ etcd_members | map(attribute='address') | join(', ')
-         ~ ', and etcd_address of this host is ' ~ etcd_address
+         ~ ', and node_address of this host is ' ~ node_address
          ~ '. Each host must be in the list with its own address. Check node_address in the inventory.' }}
   vars:
     __etcd_own_entry: >-

@@ -33,7 +33,7 @@
 - name: Check the binary's version
   etcd_version:
     program: "{{ __etcd_program }}"
-    ca_path: "{{ etcd_pki_directory }}/ca.crt"
+    ca_path: "{{ pki_directory }}/ca.crt"
     members: "{{ etcd_members }}"
   when: __etcd_binary.stat.exists or not ansible_check_mode
   register: __etcd_compatibility

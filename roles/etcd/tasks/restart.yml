@@ -3,7 +3,7 @@
 - name: Check the health of the other members
   ansible.builtin.uri:
     url: https://{{ item.address }}:2379/health
-    ca_path: "{{ etcd_pki_directory }}/ca.crt"
+    ca_path: "{{ pki_directory }}/ca.crt"
     return_content: true
     timeout: 5
   loop: "{{ __etcd_others }}"

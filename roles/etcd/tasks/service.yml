@@ -14,7 +14,7 @@
   ansible.builtin.shell:
     cmd: >-
       started=$(systemctl show --value --property=ExecMainStartTimestamp --timestamp=unix etcd.service);
-      find {{ etcd_pki_directory | quote }}/ca.crt -newermt "${started:-tomorrow}"
+      find {{ pki_directory | quote }}/ca.crt -newermt "${started:-tomorrow}"
   check_mode: false # read-only
   when: not __etcd_bare and not __etcd_joins and __etcd_start is not changed
   register: __etcd_authorities
@@ -36,7 +36,7 @@
       bulkhead_wait:
         uri:
           url: "{{ __etcd_client_url }}/health"
-          ca_path: "{{ etcd_pki_directory }}/ca.crt"
+          ca_path: "{{ pki_directory }}/ca.crt"
           return_content: true
         until: result.content is search('"health":"true"') # JSON with another content type
         seconds: "{{ etcd_wait_seconds }}"

@@ -3,7 +3,7 @@
 - name: Check Patroni's versions again
   etcd_version:
     program: "{{ __etcd_program }}"
-    ca_path: "{{ etcd_pki_directory }}/ca.crt"
+    ca_path: "{{ pki_directory }}/ca.crt"
     members: "{{ etcd_members }}"
   register: __etcd_recheck
   any_errors_fatal: true

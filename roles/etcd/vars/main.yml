@@ -3,7 +3,7 @@ __etcd_data_directory: /var/lib/etcd/default
 # Written once this member has been part of a working cluster. It is outside the data directory, so that it survives a
 # loss of data.
 __etcd_formed_file: /var/lib/etcd/formed
-__etcd_client_url: https://{{ etcd_address }}:2379
+__etcd_client_url: https://{{ node_address }}:2379
 __etcd_quorum: "{{ (etcd_members | length) // 2 + 1 }}"
 __etcd_others: "{{ etcd_members | rejectattr('name', 'equalto', inventory_hostname) }}"
 __etcd_other_endpoints: "{{ __etcd_others | map(attribute='address') | product([':2379']) | map('join') }}"

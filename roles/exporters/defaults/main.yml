@@ -5,14 +5,8 @@ exporters_monitors: []
 # The exporters of this host, by Debian package. The tier records determine them.
 exporters_ports: {prometheus-node-exporter: 9100}
 
-exporters_address: "{{ node_address }}"
-
 # Number of SQL statements that a database host reports, by total time. Each one adds four series.
 exporters_statements: 40
-
-# Directory of the host's key and certificates, and the group that can read the key (role pki).
-exporters_pki_directory: /etc/bulkhead/pki
-exporters_pki_group: bulkhead-pki
 
 # The only collector that needs no settings. group_vars/all/metrics.yml derives the others from the host's tiers.
 exporters_collectors: {certificates: {}}

@@ -26,19 +26,7 @@ argument_specs:
         type: dict
         default: {certificates: {}}
         description: The settings of each collector of C(bulkhead-metrics.service) on this host. They contain passwords.
-      exporters_address:
-        type: str
-        default: "{{ node_address }}"
-        description: Address on which the exporters listen.
       exporters_statements:
         type: int
         default: 40
         description: Number of SQL statements reported by total time. A quarter as many are added by mean time.
-      exporters_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory with ca.crt, node.crt and node.key.
-      exporters_pki_group:
-        type: str
-        default: bulkhead-pki
-        description: Group that can read node.key.

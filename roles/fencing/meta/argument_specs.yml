@@ -10,7 +10,3 @@ argument_specs:
         type: dict
         default: {}
         description: A record in addition to those on the hosts. Commands pass it; do not set it in the inventory.
-      fencing_databases_group:
-        type: str
-        default: databases
-        description: The group of the database hosts.

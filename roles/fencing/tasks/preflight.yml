@@ -6,14 +6,14 @@
     get_checksum: false
     get_mime: false
     get_attributes: false
-  when: inventory_hostname in groups[fencing_databases_group] | default([])
+  when: inventory_hostname in groups[databases_group] | default([])
   register: __fencing_known
 
 - name: Skip clusters that never had a fenced host
   ansible.builtin.meta: end_role
   when: >-
     fencing_record | length == 0
-    and groups[fencing_databases_group] | default([]) | select('in', ansible_play_hosts)
+    and groups[databases_group] | default([]) | select('in', ansible_play_hosts)
         | map('extract', hostvars, ['__fencing_known', 'stat', 'exists']) | select | length == 0
 
 - name: Read the fencing record and check for database data

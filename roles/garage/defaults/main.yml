@@ -1,9 +1,6 @@
 ---
 # garage_members, garage_cluster_password, garage_key: required
 
-# This host's address, as in the list of members.
-garage_address: "{{ node_address }}"
-
 # Files are private unless the application publishes them.
 garage_published: false
 

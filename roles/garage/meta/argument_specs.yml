@@ -27,10 +27,6 @@ argument_specs:
         required: true
         no_log: true
         description: The application's key, from the filter C(object_store_key).
-      garage_address:
-        type: str
-        default: "{{ node_address }}"
-        description: This host's address, as in the list of members.
       garage_published:
         type: bool
         default: false

@@ -3,8 +3,8 @@
   ansible.builtin.assert:
     that:
       - garage_members | length >= 3
-      - __garage_member.members[inventory_hostname] | default('') == garage_address
+      - __garage_member.members[inventory_hostname] | default('') == node_address
     quiet: true
     fail_msg: >-
-      {{ inventory_hostname }}: garage_members needs at least three hosts, including this one at {{ garage_address }}.
+      {{ inventory_hostname }}: garage_members needs at least three hosts, including this one at {{ node_address }}.
       Check the group object_stores.

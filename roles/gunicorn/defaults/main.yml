@@ -26,9 +26,6 @@ gunicorn_start_deadline_seconds: 120
 # Addresses of the load balancers, whose X-Forwarded-For and X-Forwarded-Proto headers are trusted.
 gunicorn_trusted_proxies: []
 
-# Longer than HAProxy's 30 s, so that Gunicorn never closes a connection while a request arrives.
-gunicorn_keepalive_seconds: 90
-
 # Connections that can wait in the kernel while all threads are busy. More than the threads of any pool.
 gunicorn_backlog: 1024
 

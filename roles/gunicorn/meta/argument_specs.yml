@@ -147,10 +147,6 @@ argument_specs:
         elements: str
         default: []
         description: Addresses of the load balancers. The client's address is taken from their X-Forwarded-For.
-      gunicorn_keepalive_seconds:
-        type: int
-        default: 90
-        description: Idle connections stay open this long. Must be longer than in HAProxy.
       gunicorn_backlog:
         type: int
         default: 1024

@@ -10,7 +10,6 @@ haproxy_health_path: ""
 haproxy_internal_addresses: []
 haproxy_postgres_servers: []
 haproxy_postgres_port: 5432
-haproxy_patroni_port: 8008
 # PgBouncer's port on the same servers. If set, each PostgreSQL role has a second port, 1000 higher, that routes to it.
 haproxy_pgbouncer_port: 0
 # Patroni returns 200 on the path of a member's role. /replica would also accept a standby that stopped streaming.
@@ -95,8 +94,6 @@ haproxy_file_urls: []
 # Group 1 is the key in the kill-switch map of repositories.
 haproxy_repository_pattern: ^/(?:(?:api/)?repositories|git|hg)/([^/]+/[^/]+?)(?:[.]git)?(?:/.*)?$
 
-# Retry-After header of responses with 429 or 503.
-haproxy_retry_after_seconds: 30
 # Name of the site on the error pages.
 haproxy_site_name: This site
 # HAProxy's own error pages. Texts must not contain single quotes, which delimit them in HAProxy's configuration.

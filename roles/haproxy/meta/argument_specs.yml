@@ -193,10 +193,6 @@ argument_specs:
           - {name: replica, port: 5433, check_path: "/quorum?lag=2GB"}
         description: >-
           Front ends on the internal addresses, each with the path on which Patroni confirms a member's role.
-      haproxy_patroni_port:
-        type: int
-        default: 8008
-        description: Patroni's REST API on the members.
       haproxy_pgbouncer_port:
         type: int
         default: 0
@@ -355,10 +351,6 @@ argument_specs:
         type: str
         default: ^/(?:(?:api/)?repositories|git|hg)/([^/]+/[^/]+?)(?:[.]git)?(?:/.*)?$
         description: Regular expression for paths. Its first group is the repository for the kill switch.
-      haproxy_retry_after_seconds:
-        type: int
-        default: 30
-        description: Retry-After header of responses with 429 or 503.
       haproxy_site_name:
         type: str
         default: This site

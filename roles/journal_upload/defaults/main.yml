@@ -6,8 +6,6 @@ journal_upload_sender: ""
 # The copy is for a host's last hours, not for its history.
 journal_upload_megabytes: 128
 
-journal_upload_address: "{{ node_address }}"
-
 # Directory of the host's key and certificates, and the group that can read the key (role pki).
 journal_upload_pki_directory: /etc/bulkhead/pki
 journal_upload_pki_group: bulkhead-pki

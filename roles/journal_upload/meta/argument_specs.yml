@@ -17,10 +17,6 @@ argument_specs:
         type: int
         default: 128
         description: Size at which the oldest entries of the copy are dropped.
-      journal_upload_address:
-        type: str
-        default: "{{ node_address }}"
-        description: Address on which this host accepts the upload.
       journal_upload_pki_directory:
         type: str
         default: /etc/bulkhead/pki

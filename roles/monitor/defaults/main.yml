@@ -27,12 +27,6 @@ monitor_memory_megabytes: "{{ 512 + 4 * monitor_jobs | map(attribute='targets') 
 # Additional clients that may query Prometheus, such as Grafana, each by a name or address in its certificate.
 monitor_clients: []
 
-monitor_address: "{{ node_address }}"
-
-# Directory of the host's key and certificates, and the group that can read the key (role pki).
-monitor_pki_directory: /etc/bulkhead/pki
-monitor_pki_group: bulkhead-pki
-
 # Names of the additional applications, which prefix those of their queues.
 monitor_applications: []
 

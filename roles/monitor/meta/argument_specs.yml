@@ -84,15 +84,3 @@ argument_specs:
         elements: str
         default: []
         description: Names or addresses in the certificates of additional clients that may query Prometheus.
-      monitor_address:
-        type: str
-        default: "{{ node_address }}"
-        description: Address on which Prometheus and Alertmanager listen.
-      monitor_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory with ca.crt, node.crt and node.key.
-      monitor_pki_group:
-        type: str
-        default: bulkhead-pki
-        description: Group that can read node.key.

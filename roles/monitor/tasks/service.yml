@@ -14,7 +14,7 @@
 - name: Wait until both are ready
   bulkhead_wait:
     uri:
-      url: https://{{ monitor_address | host_and_port(item) }}/-/ready
+      url: https://{{ node_address | host_and_port(item) }}/-/ready
       ca_path: "{{ __monitor_client_tls.ca_file }}"
       client_cert: "{{ __monitor_client_tls.cert_file }}"
       client_key: "{{ __monitor_client_tls.key_file }}"
@@ -29,5 +29,5 @@
     succeeds: >-
       curl --silent --fail --noproxy '*' --cacert {{ __monitor_client_tls.ca_file | quote }}
       --cert {{ __monitor_client_tls.cert_file | quote }} --key {{ __monitor_client_tls.key_file | quote }}
-      https://{{ monitor_address | host_and_port(item) }}/-/ready
+      https://{{ node_address | host_and_port(item) }}/-/ready
   loop: [9093, 9090]

@@ -7,9 +7,9 @@ __monitor_addresses: "{{ monitor_members | map(attribute='address') }}"
 __monitor_peers: "{{ monitor_members | rejectattr('name', 'equalto', inventory_hostname) | map(attribute='address') }}"
 __monitor_rules: "{{ monitor_rule_files | rule_files(monitor_disabled_alerts, monitor_source_url) }}"
 __monitor_client_tls:
-  ca_file: "{{ monitor_pki_directory }}/ca.crt"
-  cert_file: "{{ monitor_pki_directory }}/node.crt"
-  key_file: "{{ monitor_pki_directory }}/node.key"
+  ca_file: "{{ pki_directory }}/ca.crt"
+  cert_file: "{{ pki_directory }}/node.crt"
+  key_file: "{{ pki_directory }}/node.key"
 
 # A dry run on a new host: no service exists yet.
 __monitor_bare: "{{ ansible_check_mode and __monitor_install is changed }}"

@@ -21,6 +21,3 @@ nfs_server_etcd_addresses: []
 nfs_server_etcd_user: filer
 nfs_server_etcd_password: ""
 nfs_server_replication_secret: ""
-
-# Has the CA that signed etcd's certificates (role pki).
-nfs_server_pki_directory: /etc/bulkhead/pki

@@ -113,7 +113,3 @@ argument_specs:
         default: ""
         no_log: true
         description: Authenticates the filers of a pair to each other. Up to 63 letters and digits.
-      nfs_server_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory of the CA that signed etcd's certificates.

@@ -34,6 +34,6 @@ __nfs_server_pair_settings:
   etcd:
     ETCD_PREFIX: /filers/{{ nfs_server_volumes[0].id }}/
     ETCD_ADDRESSES: "{{ nfs_server_etcd_addresses | product([':2379']) | map('join') | join(',') }}"
-    ETCD_CA_FILE: "{{ nfs_server_pki_directory }}/ca.crt"
+    ETCD_CA_FILE: "{{ pki_directory }}/ca.crt"
     ETCD_USER: "{{ nfs_server_etcd_user }}"
     ETCD_PASSWORD: "{{ nfs_server_etcd_password }}"

@@ -46,10 +46,3 @@ pgbackrest_start_empty: false
 
 # Port on which repository hosts accept the members.
 pgbackrest_port: 8432
-
-# This host's address, on which a repository listens.
-pgbackrest_address: "{{ node_address }}"
-
-# Directory of the host's key and certificates, and the group that can read the key (role pki).
-pgbackrest_pki_directory: /etc/bulkhead/pki
-pgbackrest_pki_group: bulkhead-pki

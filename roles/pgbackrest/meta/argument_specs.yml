@@ -110,15 +110,3 @@ argument_specs:
         type: int
         default: 8432
         description: Port of the repository hosts.
-      pgbackrest_address:
-        type: str
-        default: "{{ node_address }}"
-        description: This host's address, on which a repository listens.
-      pgbackrest_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory with ca.crt, node.crt and node.key.
-      pgbackrest_pki_group:
-        type: str
-        default: bulkhead-pki
-        description: Group that can read node.key.

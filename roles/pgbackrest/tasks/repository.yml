@@ -9,7 +9,7 @@
 - name: Let pgBackRest read the host's key
   ansible.builtin.user:
     name: postgres
-    groups: "{{ pgbackrest_pki_group }}"
+    groups: "{{ pki_group }}"
     append: true
     create_home: false
     system: true

@@ -3,8 +3,6 @@
 # role does nothing.
 pgbouncer_databases: []
 
-# This host's address. Connections to PostgreSQL use the local socket.
-pgbouncer_address: "{{ node_address }}"
 pgbouncer_port: 6432
 
 # Connections to PostgreSQL per database, regardless of the number of clients. More than a few per core only help
@@ -19,7 +17,3 @@ pgbouncer_queue_timeout_seconds: 20
 
 # Lets the local user prometheus read the statistics (role exporters).
 pgbouncer_monitored: false
-
-# Directory of the host's key and certificates, and the group that can read the key (role pki).
-pgbouncer_pki_directory: /etc/bulkhead/pki
-pgbouncer_pki_group: bulkhead-pki

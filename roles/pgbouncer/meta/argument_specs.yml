@@ -31,10 +31,6 @@ argument_specs:
             elements: str
             required: true
             description: Addresses from which clients can log in, including load balancers in between.
-      pgbouncer_address:
-        type: str
-        default: "{{ node_address }}"
-        description: Address on which PgBouncer listens.
       pgbouncer_port:
         type: int
         default: 6432
@@ -55,11 +51,3 @@ argument_specs:
         type: bool
         default: false
         description: Lets the exporter read the statistics through the local socket.
-      pgbouncer_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory with node.crt and node.key.
-      pgbouncer_pki_group:
-        type: str
-        default: bulkhead-pki
-        description: Group that can read node.key.

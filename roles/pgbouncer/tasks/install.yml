@@ -10,7 +10,7 @@
 - name: Create PgBouncer's user, which can read the host's key
   ansible.builtin.user:
     name: pgbouncer
-    groups: "{{ pgbouncer_pki_group }}"
+    groups: "{{ pki_group }}"
     append: true
     system: true
     home: /nonexistent

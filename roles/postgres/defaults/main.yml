@@ -5,9 +5,6 @@
 # postgres_rest_password, postgres_replication_password, postgres_rewind_password: required
 # postgres_memory_megabytes: required
 
-# This host's address, as in the list of members.
-postgres_address: "{{ node_address }}"
-
 # Environment variables for pip, which installs the pinned Patroni release. For example PIP_INDEX_URL.
 postgres_pip_environment: {}
 
@@ -81,12 +78,8 @@ postgres_recovering: false
 # An idle database archives its last changes after this time, which limits data loss to this interval.
 postgres_archive_timeout_seconds: 60
 
-# Directory of the host's key and certificates, and the group that can read the key (role pki).
-postgres_pki_directory: /etc/bulkhead/pki
-postgres_pki_group: bulkhead-pki
-
 # The CAs of the clients of Patroni's REST API.
-postgres_api_ca_file: "{{ postgres_pki_directory }}/ca.crt"
+postgres_api_ca_file: "{{ pki_directory }}/ca.crt"
 
 # Maximum time for a start, a clone, a switchover or a restart before the run fails. Raise it to clone large databases.
 postgres_wait_seconds: 300

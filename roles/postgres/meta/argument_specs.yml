@@ -33,10 +33,6 @@ argument_specs:
             type: str
             required: true
             description: Internal address of the host.
-      postgres_address:
-        type: str
-        default: "{{ node_address }}"
-        description: This host's address, as in the list of members.
       postgres_pip_environment:
         type: dict
         default: {}
@@ -202,16 +198,8 @@ argument_specs:
         description: Maximum time until a change is archived.
       postgres_api_ca_file:
         type: str
-        default: "{{ postgres_pki_directory }}/ca.crt"
+        default: "{{ pki_directory }}/ca.crt"
         description: The CAs of the clients of Patroni's REST API.
-      postgres_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory with ca.crt, node.crt and node.key.
-      postgres_pki_group:
-        type: str
-        default: bulkhead-pki
-        description: Group that can read node.key.
       postgres_wait_seconds:
         type: int
         default: 300

@@ -5,9 +5,9 @@
     method: PATCH
     body_format: json
     body: "{{ __postgres_cluster_settings }}"
-    ca_path: "{{ postgres_pki_directory }}/ca.crt"
-    client_cert: "{{ postgres_pki_directory }}/node.crt"
-    client_key: "{{ postgres_pki_directory }}/node.key"
+    ca_path: "{{ pki_directory }}/ca.crt"
+    client_cert: "{{ pki_directory }}/node.crt"
+    client_key: "{{ pki_directory }}/node.key"
     url_username: patroni
     url_password: "{{ postgres_rest_password }}"
     force_basic_auth: true

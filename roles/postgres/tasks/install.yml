@@ -35,7 +35,7 @@
 - name: Let PostgreSQL and Patroni read the host's key
   ansible.builtin.user:
     name: postgres
-    groups: "{{ postgres_pki_group }}"
+    groups: "{{ pki_group }}"
     append: true
     create_home: false
     system: true

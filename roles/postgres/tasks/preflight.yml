@@ -3,7 +3,7 @@
   ansible.builtin.assert:
     that:
       - postgres_members | selectattr('name', 'equalto', inventory_hostname) | map(attribute='address') | list
-        == [postgres_address]
+        == [node_address]
       - postgres_ttl_seconds >= [20, postgres_loop_wait_seconds + 2 * postgres_retry_timeout_seconds] | max
       - postgres_synchronous_node_count < postgres_members | length or postgres_members | length == 1
       - __postgres_wanted_connections | int <= postgres_max_connections
@@ -24,7 +24,7 @@
          of members (' ~ postgres_members | length ~ ').'
          if postgres_synchronous_node_count >= postgres_members | length
          else 'postgres_members has the addresses ' ~ postgres_members | map(attribute='address') | join(', ')
-         ~ ', and postgres_address of this host is ' ~ postgres_address
+         ~ ', and node_address of this host is ' ~ node_address
          ~ '. Each host must be in the list with its own address. Check node_address in the inventory.' }}
   vars:
     __postgres_wanted_connections: >-

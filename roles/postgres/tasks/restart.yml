@@ -5,7 +5,7 @@
 - name: Find the primary
   ansible.builtin.uri:
     url: "{{ __postgres_rest_url }}/cluster"
-    ca_path: "{{ postgres_pki_directory }}/ca.crt"
+    ca_path: "{{ pki_directory }}/ca.crt"
   register: __postgres_before
 
 - name: Change passwords before the first restart

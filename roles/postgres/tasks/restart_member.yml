@@ -14,7 +14,7 @@
       bulkhead_wait:
         uri:
           url: "{{ __postgres_rest_url }}/cluster"
-          ca_path: "{{ postgres_pki_directory }}/ca.crt"
+          ca_path: "{{ pki_directory }}/ca.crt"
         until: >-
           result.json.members | default([]) | selectattr('state', 'equalto', 'streaming')
           | selectattr('role', 'in', ['quorum_standby', 'sync_standby']) | length == postgres_members | length - 1
@@ -51,9 +51,9 @@
         method: POST
         body_format: json
         body: {leader: "{{ inventory_hostname }}"}
-        ca_path: "{{ postgres_pki_directory }}/ca.crt"
-        client_cert: "{{ postgres_pki_directory }}/node.crt"
-        client_key: "{{ postgres_pki_directory }}/node.key"
+        ca_path: "{{ pki_directory }}/ca.crt"
+        client_cert: "{{ pki_directory }}/node.crt"
+        client_key: "{{ pki_directory }}/node.key"
         url_username: patroni
         url_password: "{{ postgres_rest_password }}"
         force_basic_auth: true
@@ -67,7 +67,7 @@
       bulkhead_wait:
         uri:
           url: "{{ __postgres_rest_url }}/cluster"
-          ca_path: "{{ postgres_pki_directory }}/ca.crt"
+          ca_path: "{{ pki_directory }}/ca.crt"
         until: >-
           result.json.members | default([]) | selectattr('role', 'equalto', 'leader')
           | selectattr('state', 'equalto', 'running') | rejectattr('name', 'equalto', inventory_hostname) | length == 1
@@ -87,9 +87,9 @@
         method: POST
         body_format: json
         body: {role: primary}
-        ca_path: "{{ postgres_pki_directory }}/ca.crt"
-        client_cert: "{{ postgres_pki_directory }}/node.crt"
-        client_key: "{{ postgres_pki_directory }}/node.key"
+        ca_path: "{{ pki_directory }}/ca.crt"
+        client_cert: "{{ pki_directory }}/node.crt"
+        client_key: "{{ pki_directory }}/node.key"
         url_username: patroni
         url_password: "{{ postgres_rest_password }}"
         force_basic_auth: true
@@ -118,7 +118,7 @@
       bulkhead_wait:
         uri:
           url: "{{ __postgres_rest_url }}/patroni"
-          ca_path: "{{ postgres_pki_directory }}/ca.crt"
+          ca_path: "{{ pki_directory }}/ca.crt"
           status_code: [200, 503]
         until: >-
           result.json.state | default('') == 'running'

@@ -4,7 +4,7 @@
   bulkhead_wait:
     uri:
       url: "{{ __postgres_rest_url }}/cluster"
-      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+      ca_path: "{{ pki_directory }}/ca.crt"
     until: >-
       result.json.members | default([]) | selectattr('name', 'equalto', inventory_hostname)
       | selectattr('pending_restart', 'defined') | length == 1

@@ -28,7 +28,7 @@
   bulkhead_wait:
     uri:
       url: "{{ __postgres_rest_url }}/cluster"
-      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+      ca_path: "{{ pki_directory }}/ca.crt"
     until: >-
       result.json.members | default([]) | selectattr('role', 'equalto', 'leader')
       | selectattr('state', 'equalto', 'running') | length == 1
@@ -61,7 +61,7 @@
   bulkhead_wait:
     uri:
       url: "{{ __postgres_rest_url }}/cluster"
-      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+      ca_path: "{{ pki_directory }}/ca.crt"
     until: >-
       result.json.members | default([]) | selectattr('name', 'equalto', inventory_hostname)
       | selectattr('state', 'equalto', 'streaming') | length == 1
@@ -79,7 +79,7 @@
   bulkhead_wait:
     uri:
       url: "{{ __postgres_rest_url }}/config"
-      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+      ca_path: "{{ pki_directory }}/ca.crt"
     seconds: "{{ __postgres_ha_loop_deadline_seconds }}"
   check_mode: false # read-only
   when: not __postgres_bare
@@ -98,7 +98,7 @@
   bulkhead_wait:
     uri:
       url: "{{ __postgres_rest_url }}/patroni"
-      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+      ca_path: "{{ pki_directory }}/ca.crt"
     seconds: "{{ __postgres_ha_loop_deadline_seconds }}"
   check_mode: false # read-only
   when: not __postgres_bare
@@ -119,7 +119,7 @@
   bulkhead_wait:
     uri:
       url: "{{ __postgres_rest_url }}/cluster"
-      ca_path: "{{ postgres_pki_directory }}/ca.crt"
+      ca_path: "{{ pki_directory }}/ca.crt"
     until: result.json.members | default([]) | selectattr('role', 'equalto', 'leader') | length == 1
     seconds: "{{ __postgres_ha_loop_deadline_seconds }}"
   check_mode: false # read-only

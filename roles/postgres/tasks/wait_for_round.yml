@@ -4,7 +4,7 @@
 - name: Read the time of Patroni's last HA loop
   ansible.builtin.uri: &ask_patroni
     url: "{{ __postgres_rest_url }}/patroni"
-    ca_path: "{{ postgres_pki_directory }}/ca.crt"
+    ca_path: "{{ pki_directory }}/ca.crt"
     status_code: [200, 503] # 503: Patroni is up, but PostgreSQL is not running
   register: __postgres_last_round
 

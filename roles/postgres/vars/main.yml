@@ -4,9 +4,9 @@ __postgres_data_directory: /var/lib/postgresql/{{ __postgres_version }}/{{ postg
 __postgres_patroni_directory: /opt/patroni
 __postgres_patroni_requirements: "{{ lookup('ansible.builtin.file', 'patroni-requirements.txt') }}"
 __postgres_patroni_version: "{{ __postgres_patroni_requirements | regex_findall('patroni==([0-9.]+)') | first }}"
-__postgres_rest_url: https://{{ postgres_address }}:8008
+__postgres_rest_url: https://{{ node_address }}:8008
 __postgres_curl: >-
-  curl --silent --fail --noproxy '*' --cacert {{ postgres_pki_directory | quote }}/ca.crt {{ __postgres_rest_url }}
+  curl --silent --fail --noproxy '*' --cacert {{ pki_directory | quote }}/ca.crt {{ __postgres_rest_url }}
 __postgres_member_names: "{{ postgres_members | map(attribute='name') }}"
 __postgres_sizes: "{{ postgres_memory_megabytes | postgres_sizing(postgres_max_connections) }}"
 

@@ -10,9 +10,6 @@ rabbitmq_archive_sha256: ""
 rabbitmq_archive_url: "https://github.com/rabbitmq/rabbitmq-server/releases/download/\
   v{{ rabbitmq_version }}/rabbitmq-server-generic-unix-{{ rabbitmq_version }}.tar.xz"
 
-# This host's address, as in the list of members. The broker listens only there.
-rabbitmq_address: "{{ node_address }}"
-
 # Name of the cluster for clients and in metrics.
 rabbitmq_cluster_name: bulkhead
 
@@ -45,10 +42,6 @@ rabbitmq_net_tick_seconds: 20
 # Limit of open files and connections, as in the package. Every queue needs some. In a container, the host's limit
 # applies too.
 rabbitmq_open_files_max: 65536
-
-# Directory of the host's key and certificates, and the group that can read the key (role pki).
-rabbitmq_pki_directory: /etc/bulkhead/pki
-rabbitmq_pki_group: bulkhead-pki
 
 # Maximum wait for the other brokers, and for a restarted one to catch up. Startup is always allowed at least ten
 # minutes.

@@ -41,10 +41,6 @@ argument_specs:
         default: "https://github.com/rabbitmq/rabbitmq-server/releases/download/\
           v{{ rabbitmq_version }}/rabbitmq-server-generic-unix-{{ rabbitmq_version }}.tar.xz"
         description: Where the brokers download the release's generic build.
-      rabbitmq_address:
-        type: str
-        default: "{{ node_address }}"
-        description: This host's address, as in the list of members.
       rabbitmq_cluster_name:
         type: str
         default: bulkhead
@@ -147,14 +143,6 @@ argument_specs:
         type: int
         default: 65536
         description: Limit of open files and connections of a broker.
-      rabbitmq_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory with ca.crt, node.crt and node.key.
-      rabbitmq_pki_group:
-        type: str
-        default: bulkhead-pki
-        description: Group that can read node.key.
       rabbitmq_wait_seconds:
         type: int
         default: 180

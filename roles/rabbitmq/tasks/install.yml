@@ -13,7 +13,7 @@
 - name: Let RabbitMQ read the host's key
   ansible.builtin.user:
     name: rabbitmq
-    groups: "{{ rabbitmq_pki_group }}"
+    groups: "{{ pki_group }}"
     append: true
     create_home: false
     system: true

@@ -3,7 +3,7 @@
   ansible.builtin.assert:
     that:
       - rabbitmq_members | length is odd
-      - __rabbitmq_own_entry == [rabbitmq_address]
+      - __rabbitmq_own_entry == [node_address]
       - rabbitmq_members | map(attribute='address') | unique | length == rabbitmq_members | length
       - __rabbitmq_names | map('lower') | unique | length == __rabbitmq_names | length
       - __rabbitmq_bad_names | length == 0
@@ -28,7 +28,7 @@
          if rabbitmq_memory_watermark_megabytes < 256
          or rabbitmq_memory_watermark_megabytes > 0.7 * __rabbitmq_host_memory
          else 'rabbitmq_members has ' ~ rabbitmq_members | map('dict2items') | map('map', attribute='value')
-         | map('join', ' ') | join(', ') ~ ', and rabbitmq_address of this host is ' ~ rabbitmq_address
+         | map('join', ' ') | join(', ') ~ ', and node_address of this host is ' ~ node_address
          ~ '. Each host must be in the list with its own name and address. Check node_address in the inventory.' }}
   vars:
     __rabbitmq_host_memory: "{{ [rabbitmq_memory_megabytes, node_memory_megabytes | default(0)] | max }}"

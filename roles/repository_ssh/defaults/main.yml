@@ -11,27 +11,14 @@ repository_ssh_directory: "/srv/{{ repository_ssh_application }}"
 # User names for clients, as users of git and Mercurial expect them. All accept the same keys.
 repository_ssh_logins: [git, hg]
 
-# Runs the program that looks up keys. It owns no files.
-repository_ssh_keys_user: repository-keys
-
 # Time for a new release to become ready. On timeout, the old release keeps running.
 repository_ssh_start_deadline_seconds: 120
-
-# Time for the service to finish its short requests. Sessions are separate and continue.
-repository_ssh_drain_deadline_seconds: 15
 
 # Enough to clone a very large repository over a slow link. Idle sessions are closed earlier, by the pool's timeout.
 repository_ssh_session_max_seconds: 21600
 
 # Time to log in. Idle connections are closed after it.
 repository_ssh_login_seconds: 20
-
-# Keys that a client can offer. People have several in their agents.
-repository_ssh_login_tries: 6
-
-# A dead client is disconnected after interval times count.
-repository_ssh_alive_interval_seconds: 30
-repository_ssh_alive_count: 4
 
 # Limit on the processes and threads of one session. git packs with one thread per core.
 repository_ssh_tasks_max: 128

@@ -74,18 +74,10 @@ argument_specs:
         elements: str
         default: [git, hg]
         description: User names for SSH clients.
-      repository_ssh_keys_user:
-        type: str
-        default: repository-keys
-        description: System user that looks up keys.
       repository_ssh_start_deadline_seconds:
         type: int
         default: 120
         description: Time for a new release to become ready. On timeout, the old release keeps running.
-      repository_ssh_drain_deadline_seconds:
-        type: int
-        default: 15
-        description: Time for the service to finish its requests when it stops.
       repository_ssh_session_max_seconds:
         type: int
         default: 21600
@@ -94,18 +86,6 @@ argument_specs:
         type: int
         default: 20
         description: Time to log in (LoginGraceTime).
-      repository_ssh_login_tries:
-        type: int
-        default: 6
-        description: Keys that a client can offer (MaxAuthTries).
-      repository_ssh_alive_interval_seconds:
-        type: int
-        default: 30
-        description: Interval of keepalive messages to an idle client (ClientAliveInterval).
-      repository_ssh_alive_count:
-        type: int
-        default: 4
-        description: Missed keepalive responses before a client is disconnected (ClientAliveCountMax).
       repository_ssh_tasks_max:
         type: int
         default: 128

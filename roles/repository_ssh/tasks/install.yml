@@ -24,6 +24,6 @@
     system: true
   loop: >-
     {{ repository_ssh_logins | map('repository_ssh_login', __repository_ssh_group)
-       + [{'name': repository_ssh_keys_user, 'group': 'nogroup', 'shell': '/usr/sbin/nologin'}] }}
+       + [{'name': __repository_ssh_keys_user, 'group': 'nogroup', 'shell': '/usr/sbin/nologin'}] }}
   loop_control:
     label: "{{ item.name }}"

@@ -5,6 +5,10 @@ __repository_ssh_program: /usr/local/lib/bulkhead/repository-ssh
 __repository_ssh_group: repository-ssh
 # Home directory of these accounts. It is read-only.
 __repository_ssh_home: "{{ __repository_ssh_etc }}/home"
+# Runs the program that looks up keys. It owns no files.
+__repository_ssh_keys_user: repository-keys
+# Time for the service to finish its short requests. Sessions are separate and continue.
+__repository_ssh_drain_deadline_seconds: 15
 
 __repository_ssh_pool: "{{ repository_ssh_pools | first }}"
 __repository_ssh_unit: "{{ repository_ssh_application }}-{{ __repository_ssh_pool.name }}"
@@ -26,7 +30,7 @@ __repository_ssh_release_settings:
   ssh:
     - name: "{{ __repository_ssh_pool.name }}"
       start_deadline_seconds: "{{ repository_ssh_start_deadline_seconds }}"
-      drain_deadline_seconds: "{{ repository_ssh_drain_deadline_seconds }}"
+      drain_deadline_seconds: "{{ __repository_ssh_drain_deadline_seconds }}"
 
 # sshd must not reject clients by address, because all of them come from the load balancers. HAProxy limits connections
 # to this number, and its health checks need a few more.

@@ -5,9 +5,6 @@
 # valkey_operator_password, valkey_replication_password: required
 # valkey_etcd_addresses, valkey_etcd_password: required
 
-# This host's address, as in the list of members. Valkey listens only there.
-valkey_address: "{{ node_address }}"
-
 # Port of the members and of the load balancers in front of them.
 valkey_port: 6379
 
@@ -26,10 +23,6 @@ valkey_persistent: false
 
 # The members' user in etcd. It writes to /cache/.
 valkey_etcd_user: cache
-
-# Directory of the host's key and certificates, and the group that can read the key (role pki).
-valkey_pki_directory: /etc/bulkhead/pki
-valkey_pki_group: bulkhead-pki
 
 # Maximum time for a start, including a full sync from the primary, before the run fails.
 valkey_wait_seconds: 180

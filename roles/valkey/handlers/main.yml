@@ -9,7 +9,7 @@
 # Valkey rereads both files, even if their names are the same.
 - name: Read the node's certificate again
   ansible.builtin.command:
-    argv: ["{{ __valkey_member_program }}", call, CONFIG, SET, tls-cert-file, "{{ valkey_pki_directory }}/node.crt"]
+    argv: ["{{ __valkey_member_program }}", call, CONFIG, SET, tls-cert-file, "{{ pki_directory }}/node.crt"]
   register: __valkey_read
   changed_when: __valkey_read.rc == 0
   failed_when: __valkey_read.rc not in [0, 5] # 5: it is not running, and reads them when it starts

@@ -29,10 +29,6 @@ argument_specs:
             type: str
             required: true
             description: Internal address of the host.
-      valkey_address:
-        type: str
-        default: "{{ node_address }}"
-        description: This host's address, as in the list of members.
       valkey_port:
         type: int
         default: 6379
@@ -93,14 +89,6 @@ argument_specs:
         required: true
         no_log: true
         description: Password of that user.
-      valkey_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory with ca.crt, node.crt and node.key.
-      valkey_pki_group:
-        type: str
-        default: bulkhead-pki
-        description: Group that can read node.key.
       valkey_wait_seconds:
         type: int
         default: 180

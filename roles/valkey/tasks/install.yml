@@ -9,7 +9,7 @@
 - name: Let Valkey read the host's key
   ansible.builtin.user:
     name: valkey
-    groups: "{{ valkey_pki_group }}"
+    groups: "{{ pki_group }}"
     append: true
     create_home: false
     system: true

@@ -3,7 +3,7 @@
   ansible.builtin.assert:
     that:
       - valkey_members | selectattr('name', 'equalto', inventory_hostname) | map(attribute='address') | list
-        == [valkey_address]
+        == [node_address]
       - valkey_data_megabytes >= 32 and valkey_data_megabytes <= 0.8 * __valkey_host_memory
     quiet: true
     fail_msg: >-
@@ -12,7 +12,7 @@
          ~ valkey_data_megabytes ~ '. Change it, or add memory to the host.'
          if valkey_data_megabytes < 32 or valkey_data_megabytes > 0.8 * __valkey_host_memory
          else 'valkey_members has the addresses ' ~ valkey_members | map(attribute='address') | join(', ')
-         ~ ', and valkey_address of this host is ' ~ valkey_address
+         ~ ', and node_address of this host is ' ~ node_address
          ~ '. Each host must be in the list with its own address. Check node_address in the inventory.' }}
   vars:
     __valkey_host_memory: "{{ [valkey_memory_megabytes, node_memory_megabytes | default(0)] | max }}"

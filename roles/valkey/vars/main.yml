@@ -16,7 +16,7 @@ __valkey_kept_logins: >-
 
 # Settings of valkey-member.
 __valkey_member:
-  address: "{{ valkey_address }}"
+  address: "{{ node_address }}"
   port: "{{ valkey_port }}"
   others: "{{ valkey_members | length - 1 }}"
   nobody_port: "{{ __valkey_nobody_port }}"
@@ -27,4 +27,4 @@ __valkey_member:
     ETCD_USER: "{{ valkey_etcd_user }}"
     ETCD_PASSWORD: "{{ valkey_etcd_password }}"
     ETCD_PREFIX: /cache{{ valkey_suffix | replace('-', '/') }}/
-    ETCD_CA_FILE: "{{ valkey_pki_directory }}/ca.crt"
+    ETCD_CA_FILE: "{{ pki_directory }}/ca.crt"

@@ -24,11 +24,7 @@ volume_backups_packages: []
 # CA of the backup repository, if Debian does not trust it.
 volume_backups_ca_file: /etc/bulkhead/pki/ca.crt
 
-# On a host that stores the backups: the volumes' logins in htpasswd format, the directory, address and port.
+# On a host that stores the backups: the volumes' logins in htpasswd format, the directory and the port.
 volume_backups_logins: ""
 volume_backups_repository_directory: /var/lib/pgbackrest/volumes
-volume_backups_address: "{{ node_address }}"
 volume_backups_port: 8433
-
-# Directory of the host's key and certificates (role pki).
-volume_backups_pki_directory: /etc/bulkhead/pki

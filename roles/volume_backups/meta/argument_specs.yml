@@ -53,15 +53,7 @@ argument_specs:
         type: str
         default: /var/lib/pgbackrest/volumes
         description: Directory of the backups on a host that stores them.
-      volume_backups_address:
-        type: str
-        default: "{{ node_address }}"
-        description: Address on which a repository host listens.
       volume_backups_port:
         type: int
         default: 8433
         description: Port on which a repository host listens.
-      volume_backups_pki_directory:
-        type: str
-        default: /etc/bulkhead/pki
-        description: Directory with ca.crt, node.crt and node.key.

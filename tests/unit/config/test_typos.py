@@ -4,7 +4,8 @@ import pytest
 
 from bulkhead.config import project_file
 from bulkhead.preflight.obsolete import obsolete
-from bulkhead.preflight.typos import typos
+from bulkhead.preflight.removed_variables import REMOVED_VARIABLES
+from bulkhead.preflight.typos import defined_in, typos
 
 
 @pytest.mark.parametrize(
@@ -36,8 +37,7 @@ def test_typos_are_found(tmp_path, name, text, expected):
 @pytest.mark.parametrize(
     ("line", "is_obsolete"),
     [
-        ("base_disk_budget: false", True),
-        ("postgres_patroni: pypi", True),
+        *((f"{name}: 1", True) for name in sorted(REMOVED_VARIABLES)),
         ('rabbitmq_version: ""', True),
         ("rabbitmq_version: null", True),
         ('rabbitmq_version: "4.2"', False),
@@ -48,6 +48,11 @@ def test_removed_switch_is_a_warning_and_no_typo(tmp_path, monkeypatch, line, is
     monkeypatch.setattr(project_file, "project", lambda: tmp_path)
     (file := tmp_path / "all.yml").write_text(line)
     assert (len(list(obsolete([file]))), list(typos([file], ()))) == (is_obsolete, [])
+
+
+def test_removed_variables_have_no_default():
+    defined = defined_in("roles/*/defaults/*.yml") | defined_in("inventories/shared/group_vars/*/*.yml")
+    assert not defined & REMOVED_VARIABLES
 
 
 def test_obsolete_lines_are_named_with_their_place(tmp_path, monkeypatch):
