@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bulkhead.node.app_check import addresses, database, exposure, state, trials, variables
+from bulkhead.node.app_check import addresses, database, draft, exposure, state, trials, variables
 from bulkhead.node.app_check.model import Finding, Site
 from bulkhead.node.app_check.variables import Reads
 from bulkhead.node.release import settings_check
@@ -59,10 +59,16 @@ def main(entry: str, request: Mapping[str, Any]) -> None:
         return field
 
     def report() -> object:
-        reads = Reads()
+        reads, lookups = Reads(), draft.Lookups()
         reads.record()
-        settings = settings_check.load(entry)
-        rows = findings(settings, reads, request["cluster"]) if settings is not None else ()
+        if is_draft := draft.IS_DRAFT in os.environ:
+            lookups.record()
+        errors: list[Exception] = []
+        settings = settings_check.load(entry, errors.append)
+        rows = lookups.findings()
+        if settings is not None:
+            rows += findings(settings, reads, request["cluster"])
+            rows += draft.missing_modules(settings, errors) if is_draft else ()
         problems = [{name: redacted(field) for name, field in row._asdict().items()} for row in rows]
         result: dict[str, object] = {"problems": problems, "variables": sorted(reads.names)}
         if "trials" in extras:

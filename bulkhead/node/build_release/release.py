@@ -38,7 +38,8 @@ def build(order: Mapping[str, Any]) -> dict[str, Any]:
         manifest = {**this_platform(), "application": order["application"], "id": order["id"]}
         (tree / "release.json").write_text(json.dumps(manifest, indent=2, sort_keys=True) + "\n")
         sizes = _send(tree, copies, set(order["known"]))
-        copies.remove_others()
+        if not order.get("draft"):
+            copies.remove_others()
         return {**manifest, "layers": sizes, "notes": notes}
     finally:
         copies.keep()  # also after a failure: the next build checks them
@@ -64,22 +65,33 @@ def _build_in(home: Path, order: Mapping[str, Any], tree: Path, copies: WorkingC
     writable = [tree / "app" / directory for directory in order.get("writable", [])]
     for directory in writable:
         directory.mkdir(parents=True, exist_ok=True)
-    placeholders = order.get("placeholders", {})
     environment |= {
         "PATH": f"{tree}/venv/bin:{environment['PATH']}",
-        **placeholders,
+        **order.get("placeholders", {}),
         **order["environment"],
     }
-    frontends.build(home, order, tree / "app", environment, copies)
-    for command in order["build"]:
-        with timed(" ".join(command)):
-            run("build", command, environment, tree / "app", lambda output: of_command(output, placeholders))
-    notes += settings.load(tree, environment, placeholders, order["build"])
+    if order.get("draft"):
+        (tree / "app" / order["static"]).mkdir(parents=True, exist_ok=True)  # hosts require it
+    else:
+        notes += _generate(home, order, tree, environment, copies)
     for directory in writable:
         shutil.rmtree(directory)
-    frontends.clean(order, tree / "app", copies)
     with timed("bytecode"):
         tools.compile_all(tree / "app", environment, tree / "venv/bin/python")
+    return notes
+
+
+def _generate(
+    home: Path, order: Mapping[str, Any], tree: Path, environment: dict[str, str], copies: WorkingCopies
+) -> list[str]:
+    """Runs the front ends and the build commands, and returns notes for the operator."""
+    application, placeholders = tree / "app", order.get("placeholders", {})
+    frontends.build(home, order, application, environment, copies)
+    for command in order["build"]:
+        with timed(" ".join(command)):
+            run("build", command, environment, application, lambda output: of_command(output, placeholders))
+    notes = settings.load(tree, environment, placeholders, order["build"])
+    frontends.clean(order, application, copies)
     return notes
 
 

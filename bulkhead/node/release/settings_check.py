@@ -188,15 +188,16 @@ def problems(settings: Any) -> Iterator[Problem]:
     yield from uploads(values)
 
 
-def load(entry: str) -> Any:
-    """Django's settings, or None if the application does not use Django."""
+def load(entry: str, ignored: Callable[[Exception], None] = lambda _error: None) -> Any:
+    """Django's settings, or None if the application does not use Django. `ignored` gets a later error."""
     module, _, name = entry.partition(":")
     try:
         getattr(importlib.import_module(module), name)
-    except Exception:
+    except Exception as error:
         # With settings, it may only lack a table that the migrations will create.
         if "django.conf" not in sys.modules or not sys.modules["django.conf"].settings.configured:
             raise
+        ignored(error)
     if "django.conf" not in sys.modules:
         return None
     settings = sys.modules["django.conf"].settings

@@ -10,6 +10,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, RefusedError
 from bulkhead.operations.commands.deploy import environment, schema_text
+from bulkhead.operations.commands.deploy.early_check import EarlyCheck
 from bulkhead.operations.releases.build.run import find_or_build
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.application import checks, facts
@@ -28,11 +29,13 @@ def operate(
     node = facts.node_of(host.name, listing, application, has_pools=True, has_queues=False)
     settings = environment.of_hosts(inventory, [host], only_secrets=False)
     with operation.locked(connections) as actions:
-        release = find_or_build(inventory, connections, say)
+        early = EarlyCheck(inventory, connections, actions, host.name, settings[host.name], say)
+        is_early = not (node.current or node.missed or node.unfinished or as_json)
+        release = find_or_build(inventory, connections, say, check_draft=early.run if is_early else None)
         cluster = DeployCluster(inventory, connections, actions, application, release, settings)
-        if release.id not in node.sha256 and isinstance(
-            error := cluster.send([host.name], say)[host.name], Error
-        ):
+        # Without a live release, the host may have only a draft.
+        is_staged = node.current and release.id in node.sha256
+        if not is_staged and isinstance(error := cluster.send([host.name], say)[host.name], Error):
             raise error
         report = cluster.load_settings(host.name, release.id, trials=try_services)
         if application.migrate and not any(problem["check"] == "load" for problem in report["problems"]):

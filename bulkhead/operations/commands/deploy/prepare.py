@@ -20,6 +20,7 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import SettingsError
 from bulkhead.node.application.service_environment import digests
 from bulkhead.operations.commands.deploy import environment, left_out, restore_warning, resume
+from bulkhead.operations.commands.deploy.early_check import EarlyCheck
 from bulkhead.operations.commands.deploy.plan import ROLLBACK, DeployPlan, make_plan
 from bulkhead.operations.commands.deploy.plan_text import lines
 from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -154,7 +155,12 @@ def prepare(
 
     sent = {host: _to_send(host_settings[host], request) for host in cluster_facts.nodes}
     nodes = {host: _with_changes(node.settled(), sent[host]) for host, node in cluster_facts.nodes.items()}
-    target, release = choose(inventory, connections, request, nodes, operations, known, say)
+    early = None
+    server = next((host for host, node in nodes.items() if node.has_pools), None)
+    if server and not any(node.current or node.missed or node.unfinished for node in nodes.values()):
+        early = EarlyCheck(inventory, connections, actions, server, sent[server], say)
+    target, release = choose(inventory, connections, request, nodes, operations, known, say, early)
+    nodes = early.updated(nodes) if early else nodes
     migrate, after, owes_after = _commands(application, request, last, target.id)
     plan = make_plan(
         request.operation,

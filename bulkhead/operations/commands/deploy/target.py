@@ -13,6 +13,7 @@ from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.errors import NoReleaseError, RefusedError
 from bulkhead.operations.commands.deploy import resume
+from bulkhead.operations.commands.deploy.early_check import EarlyCheck
 from bulkhead.operations.commands.deploy.plan import ROLLBACK
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.releases.build.run import find_or_build
@@ -32,6 +33,7 @@ def choose(
     operations: Sequence[Sequence[Entry]],
     known: KnownWarnings,
     say: Callable[[str], None],
+    early: EarlyCheck | None = None,
 ) -> tuple[Target, Release | None]:
     """Returns the target, and its stored release unless every host has it."""
     if request.keeps_release:
@@ -46,7 +48,10 @@ def choose(
         release = require_stored(store_of(inventory), request.release)
     else:
         source = _with_source(inventory, request.source)
-        release = find_or_build(source, connections, say, revision=request.ref or "", known=known)
+        check = early.run if early else None
+        release = find_or_build(
+            source, connections, say, revision=request.ref or "", known=known, check_draft=check
+        )
     return _target(release, nodes), release
 
 

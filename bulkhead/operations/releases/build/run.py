@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from functools import partial
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from bulkhead.cluster.connections import Connections
@@ -71,8 +72,12 @@ def find_or_build(
     *,
     revision: str = "",
     known: KnownWarnings | None = None,
+    check_draft: Callable[[Release, Sequence[SourceFile]], None] | None = None,
 ) -> Release:
-    """Returns the release of the current source, or of a revision. Builds it unless the store has it."""
+    """Returns the release of the current source, or of a revision. Builds it unless the store has it.
+
+    `check_draft` gets the release without its front ends and build commands, before those run.
+    """
     application = inventory.checked_application()
     builder = _reachable_builder(inventory, connections, say)
     secrets = secrets_of(builder)
@@ -125,17 +130,22 @@ def find_or_build(
         "placeholders": placeholders(application, varying),
         "writable": sorted(application.links),
     }
-    built = build(
+    build_with = partial(
+        build,
         application,
         build_inputs.files,
         release,
         session,
-        order=order,
         known=known,
         commit=build_inputs.commit,
         lock=resolved_lock,
         shares_host=any(tier.runs_application for tier in tiers_of(inventory, builder.name)),
     )
+    with adding(store):  # no manifest lists the draft's layers
+        if check_draft and (application.frontends or application.build):
+            static = application.static.directory if application.static else ""
+            check_draft(build_with(order=order | {"draft": True, "static": static}), build_inputs.files)
+        built = build_with(order=order)
     share(inventory, release)
     return built
 
@@ -185,7 +195,7 @@ def build(
     lock: str = "",
     shares_host: bool = False,
 ) -> Release:
-    """Builds a release and adds it to the store.
+    """Builds a release and adds it to the store, unless it is a draft.
 
     `order`: more fields for the builder's request.
     `shares_host`: the builder also runs the application.
@@ -225,6 +235,8 @@ def build(
             lock=lock,
             layers=layers,
         )
+        if order.get("draft"):
+            return Release(manifest, store)
         add(store, manifest)
     known.report(RELEASE, built["notes"], session.say)
     new = sum(layer.bytes for layer in layers if layer.name not in present)
