@@ -1,8 +1,8 @@
 """Credentials in URLs, kept out of command lines, which every user of a host can read.
 
 pip and Git start helpers with the URL as an argument. So credentials are stripped from URLs, and the programs
-look them up by host: Git from a credential helper that reads the environment, pip from a netrc file in
-memory.
+look them up: Git by URL, from a credential helper that reads the environment, and pip by host, from a netrc
+file in memory.
 """
 
 from __future__ import annotations
@@ -10,12 +10,14 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from urllib.parse import unquote
 
-IN_URL = re.compile(r"(https?)://([^/@\s'\"]+)@([^/\s'\"?#,;]+)")
+# The credentials end at the last `@` before the path, as for pip: a user can be a mail address.
+IN_URL = re.compile(r"(https?)://([^/\s]+)@(?=([^\s'\",;]+))", re.IGNORECASE)
+PLACE = re.compile(r"(\w+)://([^/?#]*)([^?#@]*)")  # without a revision of Git
 # A slash in a password: what follows it would count as the path, and be shown.
-NOT_ENCODED = re.compile(r"https?://[^/@:\s]+:(?!\d+/)[^@\s]*/\S*@")
+NOT_ENCODED = re.compile(r"https?://[^/:\[\s]+:(?!\d+/)[^@\s]*/\S*@", re.IGNORECASE)
 VARIABLE = re.compile(r"\$\{([A-Z_][A-Z0-9_]*)\}")  # pip replaces these in requirements files
 # `sh` gets the names of variables only.
 HELPER = (
@@ -28,8 +30,27 @@ HELPER = (
 class Credential:
     scheme: str
     host: str  # with its port, if the URL has one
-    user: str = field(repr=False)  # may be a token
-    password: str = field(repr=False)
+    path: str  # without a slash at its end
+    user: str = field(default="", repr=False)  # may be a token
+    password: str = field(default="", repr=False)
+    written: str = field(default="", repr=False)  # both, as the URL has them
+
+    @property
+    def hostname(self) -> str:
+        return re.sub(r":\d*$", "", self.host).strip("[]")
+
+    @property
+    def url(self) -> str:
+        return f"{self.scheme}://{self.host}{self.path}"
+
+    def covers(self, url: str) -> bool:
+        return f"{place_of(url).url}/".startswith(f"{self.url}/")
+
+
+def place_of(url: str) -> Credential:
+    """Where a URL without credentials points."""
+    scheme, host, path = match.groups() if (match := PLACE.match(url)) else ("", "", "")
+    return Credential(scheme.lower(), host.lower(), path.rstrip("/"))
 
 
 def separated(text: str, variables: Mapping[str, str] | None = None) -> tuple[str, list[Credential]]:
@@ -38,11 +59,12 @@ def separated(text: str, variables: Mapping[str, str] | None = None) -> tuple[st
     credentials = []
 
     def extract(url: re.Match[str]) -> str:
-        scheme, userinfo, host = url.groups()
+        scheme, userinfo, rest = url.groups()
         expanded = VARIABLE.sub(lambda name: known.get(name[1], name[0]), userinfo)
         user, _, password = expanded.partition(":")
-        credentials.append(Credential(scheme, host, unquote(user), unquote(password)))
-        return f"{scheme}://{host}"
+        place = place_of(f"{scheme}://{rest}")
+        credentials.append(replace(place, user=unquote(user), password=unquote(password), written=expanded))
+        return f"{scheme}://"
 
     return IN_URL.sub(extract, text), credentials
 
@@ -59,21 +81,22 @@ def git_environment(
     credentials: Iterable[Credential], environment: Mapping[str, str], *, instead_of_ssh: bool = False
 ) -> dict[str, str]:
     """The environment with the credentials for Git. `instead_of_ssh`: use them for the hosts' SSH URLs
-    too."""
+    too. A repository gets those with the longest path above it, or else any of its host."""
     result = dict(environment)
-    settings = []
-    for number, credential in enumerate(credentials):
+    settings, for_paths = [], []
+    # For Git, the last match wins.
+    for number, credential in enumerate(sorted(credentials, key=lambda credential: len(credential.path))):
         origin = f"{credential.scheme}://{credential.host}"
         result[f"BULKHEAD_GIT_USER_{number}"] = credential.user
         result[f"BULKHEAD_GIT_PASSWORD_{number}"] = credential.password
-        # The empty value removes the helpers of Git's own configuration for this host.
-        settings += [
-            (f"credential.{origin}.helper", ""),
-            (f"credential.{origin}.helper", HELPER.format(number)),
-        ]
+        # The empty value removes all earlier helpers, also those of Git's own configuration.
+        helpers = ("", HELPER.format(number))
+        settings += [(f"credential.{origin}.helper", helper) for helper in helpers]
+        for_paths += [(f"credential.{credential.url}.helper", helper) for helper in helpers]
         if instead_of_ssh:
             settings += [(f"url.{origin}/.insteadOf", f"ssh://git@{credential.host}/")]
             settings += [(f"url.{origin}/.insteadOf", f"git@{credential.host}:")]
+    settings += for_paths
     first = int(environment.get("GIT_CONFIG_COUNT", "0"))
     for number, (key, value) in enumerate(settings, first):
         result |= {f"GIT_CONFIG_KEY_{number}": key, f"GIT_CONFIG_VALUE_{number}": value}
@@ -84,15 +107,15 @@ def git_environment(
 
 def netrc(credentials: Iterable[Credential]) -> str:
     """The path of a netrc file for programs that this process starts. It is in memory, and disappears when
-    the process exits."""
+    the process exits. A host gets its last login."""
 
     def quoted(text: str) -> str:
         return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
     lines = [
-        f"machine {credential.host.partition(':')[0]} "
+        f"machine {credential.hostname} "
         f"login {quoted(credential.user)} password {quoted(credential.password)}\n"
-        for credential in credentials
+        for credential in {credential.hostname: credential for credential in credentials}.values()
     ]
     file = os.memfd_create("netrc")
     os.write(file, "".join(lines).encode())

@@ -74,7 +74,9 @@ def files(site: Site) -> Iterator[Finding]:
         path, is_log = Path(value.text).resolve(), value.keys[0] == "LOGGING"
         must_be_shared = bool(SHARED_FILES.search(value.path)) and not HOST_FILES.search(value.path)
         if must_be_shared:
-            fix = value.assign(f'os.path.join(os.environ["MEDIA_ROOT"], ".{value.name.lower()}")')
+            shared = f'os.path.join(os.environ["MEDIA_ROOT"], ".{value.name.lower()}")'
+            is_path = isinstance(site.settings.get(value.path), Path)  # the code may rely on that
+            fix = value.assign(f"type({value.path})({shared})" if is_path else shared)
             fix = fix if media and not has_bucket else "Give the application a volume for it (docs/files.md)."
         elif is_log:
             fix = Value(value.keys[:-1], "").assign('{"class": "logging.StreamHandler"}')

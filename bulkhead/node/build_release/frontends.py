@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from bulkhead.node.build_release import conda, node_modules, tools
-from bulkhead.node.build_release.access import access
+from bulkhead.node.build_release import conda, dev_packages, node_modules, tools
+from bulkhead.node.build_release.access import access, for_node
 from bulkhead.node.build_release.hints import missing
 from bulkhead.node.build_release.steps import run, timed
 from bulkhead.node.build_release.working_copy import WorkingCopies
@@ -93,11 +93,12 @@ def build(
             )
         root = workspace_of(directory, application)
         manager = manager_of(root)
-        secrets = access(order.get("secrets", {}), (), QUIET)
-        node = conda.program(home, "nodejs", frontend["node"], environment | secrets)
+        given = order.get("secrets", {})
+        secrets = for_node(given, QUIET)
+        node = conda.program(home, "nodejs", frontend["node"], access(given, (), environment))
         environment |= {**QUIET, "PATH": f"{node}/bin:{environment['PATH']}:{root}/node_modules/.bin"}
-        if manager.package:
-            tool = _install_manager(home, manager.package, environment | secrets)
+        for package in filter(None, (manager.package, *frontend.get("tools", ()))):
+            tool = _install_tool(home, package, environment | secrets)
             environment["PATH"] = f"{tool}:{environment['PATH']}"
         if root not in installed:
             installed.add(root)
@@ -118,7 +119,7 @@ def _of(directory: Path, application: Path) -> str:
     return "" if directory == application else f" in {directory.relative_to(application)}"
 
 
-def _install_manager(home: Path, package: str, environment: Mapping[str, str]) -> Path:
+def _install_tool(home: Path, package: str, environment: Mapping[str, str]) -> Path:
     prefix = home / "package-managers" / package.replace("/", "-")
     with tools.alone(home / "package-managers.lock"):
         if not (prefix / "complete").exists():
@@ -138,6 +139,20 @@ def _hint(output: str) -> str:
     if re.search(r"\bE40[13]\b|ERR_PNPM_FETCH_40[13]|Failed to replace env in config", output):
         return "\n  A registry refused access. Add the token that .npmrc names to `builder_secrets`."
     return missing(output)
+
+
+def collected(order: Mapping[str, Any], application: Path) -> dict[Path, set[str]]:
+    """The packages that collectstatic should see, by workspace. Without an entry, it sees all."""
+    frontends: dict[Path, list[Mapping[str, Any]]] = {}
+    for frontend in order.get("frontends", ()):
+        root = workspace_of(application / frontend["directory"], application)
+        frontends.setdefault(root, []).append(frontend)
+    return {
+        root: {name for member in members for name in member["collected_dev_packages"]}
+        | dev_packages.production(root, [application / member["directory"] for member in members])
+        for root, members in frontends.items()
+        if all(member.get("collected_dev_packages") is not None for member in members)
+    }
 
 
 def clean(order: Mapping[str, Any], application: Path, copies: WorkingCopies) -> None:

@@ -14,12 +14,21 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.node import layers
-from bulkhead.node.build_release import frontends, interpreter, locks, packages, settings, sources, tools
-from bulkhead.node.build_release.access import access
+from bulkhead.node.build_release import (
+    dev_packages,
+    frontends,
+    interpreter,
+    locks,
+    packages,
+    settings,
+    sources,
+    tools,
+)
+from bulkhead.node.build_release.access import access, of_named_indexes
 from bulkhead.node.build_release.hints import of_command
 from bulkhead.node.build_release.steps import report, run, timed
 from bulkhead.node.build_release.working_copy import WorkingCopies, WorkingCopy
-from bulkhead.node.credentials import separated
+from bulkhead.node.credentials import Credential, separated, without_credentials
 from bulkhead.node.errors import Refusal
 from bulkhead.node.platforms import this_platform
 
@@ -72,6 +81,7 @@ def _build_in(home: Path, order: Mapping[str, Any], tree: Path, copies: WorkingC
     }
     if order.get("draft"):
         (tree / "app" / order["static"]).mkdir(parents=True, exist_ok=True)  # hosts require it
+        settings.prepare_draft(tree, environment)
     else:
         notes += _generate(home, order, tree, environment, copies)
     for directory in writable:
@@ -88,7 +98,8 @@ def _generate(
     application, placeholders = tree / "app", order.get("placeholders", {})
     frontends.build(home, order, application, environment, copies)
     for command in order["build"]:
-        with timed(" ".join(command)):
+        visible = frontends.collected(order, application) if "collectstatic" in " ".join(command) else {}
+        with timed(" ".join(command)), dev_packages.hidden(visible, tree):
             run("build", command, environment, application, lambda output: of_command(output, placeholders))
     notes = settings.load(tree, environment, placeholders, order["build"])
     frontends.clean(order, application, copies)
@@ -128,17 +139,16 @@ def lock(order: Mapping[str, Any]) -> str:
     try:
         sources.extract(order["source"], source)
         secrets = order.get("secrets", {})
-        wanted, credentials = separated(order["wanted"], secrets)
+        credentials, texts = _credentials(order, source), [without_credentials(order["wanted"])]
         for name in order["files"]:
             text = (source / name).read_text(errors="surrogateescape")
             # Packages from Git cannot be editable: the release has no repositories.
             text = re.sub(r"(?m)^\s*(?:-e|--editable)[ =]*(?=\w+\+)", "", text)
-            text, extracted = separated(text, secrets)
-            (source / name).write_text(text, errors="surrogateescape")
-            credentials += extracted
-        environment = access(secrets, credentials, _environment(home))
+            texts.append(without_credentials(text))
+            (source / name).write_text(texts[-1], errors="surrogateescape")
+        environment = access(secrets, credentials, _environment(home), _without_comments("\n".join(texts)))
         python = interpreter.chosen(home, order.get("python", ""), environment)
-        result = locks.resolve(home, wanted, source / order["directory"], source, environment, python)
+        result = locks.resolve(home, texts[0], source / order["directory"], source, environment, python)
     finally:
         shutil.rmtree(source, ignore_errors=True)
     cached.parent.mkdir(exist_ok=True)
@@ -146,6 +156,19 @@ def lock(order: Mapping[str, Any]) -> str:
     temporary.write_text(result)
     temporary.replace(cached)
     return result
+
+
+def _credentials(order: Mapping[str, Any], source: Path) -> list[Credential]:
+    """Those that the source has or names. A resolved lock has none."""
+    secrets = order.get("secrets", {})
+    texts = [(source / name).read_text(errors="surrogateescape") for name in order.get("files", ())]
+    text = _without_comments("\n".join([order.get("wanted", ""), *texts]))
+    projects = dict.fromkeys((source, source / order.get("directory", "")))
+    return [*of_named_indexes(secrets, projects), *separated(text, secrets)[1]]
+
+
+def _without_comments(requirements: str) -> str:
+    return re.sub(r"(?m)(^|\s)#.*", "", requirements)
 
 
 def python_version(order: Mapping[str, Any]) -> str:
@@ -197,7 +220,7 @@ def _install(
     locked = locks.parse(text)
     key = [*locked.options, *locked.hashed, *locked.direct, *debian]
     (target.parent / "requirements.txt").write_text(text)
-    with_secrets = access(secrets, credentials, environment)
+    with_secrets = access(secrets, [*_credentials(order, source), *credentials], environment, text)
     _clear_stale_wheels(home, debian)
     python = interpreter.chosen(home, order.get("python", ""), with_secrets)
     cached = packages.install(home, locked, key, source, target, with_secrets, python, copy)

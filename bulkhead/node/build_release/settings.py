@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -46,6 +47,18 @@ def load(
             raise
         return [f"{module} does not load with placeholders: {find_cause(str(refusal)) or refusal}"]
     return []
+
+
+def prepare_draft(tree: Path, environment: Mapping[str, str]) -> None:
+    """Some settings create directories when they first load, which hosts do not allow."""
+    if module := environment.get(MODULE) or named_in(tree / "app/manage.py"):
+        with contextlib.suppress(Refusal):
+            run(
+                "settings",
+                [str(tree / "venv/bin/python"), "-c", f"import {module}"],
+                environment,
+                tree / "app",
+            )
 
 
 def named_in(program: Path) -> str:

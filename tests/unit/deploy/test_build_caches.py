@@ -256,6 +256,41 @@ def registry(home, tmp_path):
         server.shutdown()
 
 
+def test_tools_are_on_the_path_and_collectstatic_sees_no_dev_packages(builder, shop, tmp_path, registry):
+    log = tmp_path / "installations"
+    packages = {
+        "served": {"dependencies": {"needed": "1"}, "scripts": {"postinstall": f"echo once >> {log}"}},
+        "painter": {"bin": {"painter": "paint"}},
+        **{name: {} for name in ("needed", "linter", "widgets")},
+    }
+    for name, fields in packages.items():
+        manifest = {"name": name, "version": "1.0.0", **fields}
+        write(
+            tmp_path / "package", {"package.json": json.dumps(manifest), "paint": "#!/bin/sh\necho painted"}
+        )
+        shutil.make_archive(tmp_path / name, "gztar", tmp_path, "package")
+        versions = {"1.0.0": manifest | {"dist": {"tarball": f"{registry}/{name}.tar.gz"}}}
+        listing = {"name": name, "dist-tags": {"latest": "1.0.0"}, "versions": versions}
+        write(tmp_path, {name: json.dumps(listing)})
+    manifest = {"dependencies": {"served": "1"}, "devDependencies": {"linter": "1", "widgets": "1"}}
+    manifest["scripts"] = {"build": "painter > proof"}
+    write(shop, {"requirements.txt": "", "package.json": json.dumps(manifest)})
+    npm = {"npm_config_registry": registry}
+    lock = ["npm", "install", "--package-lock-only", "--no-audit", "--no-update-notifier"]
+    subprocess.run(lock, cwd=shop, env={"PATH": os.environ["PATH"], "HOME": str(tmp_path), **npm}, check=True)
+    parts = {
+        "frontends": [{"tools": ["painter@1"], "collected_dev_packages": ["widgets"]}],
+        "build": [["sh", "-c", f"ls node_modules > {name}"] for name in ("collectstatic", "later")],
+        "secrets": test_builds.offline(builder) | npm,
+    }
+    for change in "ab":
+        release, _ = build(builder, write(shop, {"change": change}), **parts)
+        assert imported(release) == "painted"
+        assert content(release)["app/collectstatic"].split() == [b"needed", b"served", b"widgets"]
+        assert b"linter" in content(release)["app/later"]
+    assert log.read_text().split() == ["once"]
+
+
 def test_npm_installs_once_for_each_lock_and_scripts_always_run(builder, shop, tmp_path, registry):
     log, fault = tmp_path / "installations", tmp_path / "fault"
 

@@ -111,6 +111,11 @@ def lock_of(builder, source, monkeypatch, **parts):
         return build(builder, source, **parts)[0]
 
 
+def test_job_queue_gets_a_client(builder, shop, monkeypatch):
+    write(shop, {"requirements.txt": pin(sdist(shop / "packages", "tinyshelf"))})
+    assert "\nredis==" in lock_of(builder, shop, monkeypatch, job_queue=True)
+
+
 def test_requirements_without_hashes_are_resolved_once(builder, shop, monkeypatch):
     sdist(shop / "packages", "tinyshelf")
     sdist(shop / "packages", "smallshelf", requires=["tinyshelf", "never; sys_platform == 'win32'"])
@@ -329,16 +334,13 @@ def test_credentials_work_for_indexes_and_git_and_never_leak(builder, shop, tmp_
 
 
 @only_long
-@pytest.mark.parametrize(("version", "is_asked"), [(2, True), (3, False)])
 @pytest.mark.parametrize("tool", ["uv", "poetry"])
-def test_private_package_is_requested_only_from_its_index(
-    builder, shop, tmp_path, server, monkeypatch, tool, version, is_asked
-):
+def test_private_package_is_requested_only_from_its_index(builder, shop, tmp_path, server, monkeypatch, tool):
     """Its build needs a package of the other index."""
     requested = []
     monkeypatch.setattr(Index, "log_request", lambda self, *_: requested.append(self.path))
     source = package(tmp_path / "smallshelf-1.0", "smallshelf")
-    write(source, {"pyproject.toml": PROJECT.replace("[]", '["tinyshelf"]'), "tool": f"{tool}{version}"})
+    write(source, {"pyproject.toml": PROJECT.replace("[]", '["tinyshelf"]'), "tool": tool})
     name = tmp_path / "served/private/smallshelf" / source.name
     hashed = digest(Path(shutil.make_archive(name, "gztar", tmp_path, source.name))).partition("=")[2].strip()
     sdist(tmp_path / "served/public/tinyshelf", "tinyshelf")
@@ -351,9 +353,9 @@ def test_private_package_is_requested_only_from_its_index(
     }
     write(shop, {f"{tool}.lock": locks[tool], "pyproject.toml": MEMBER.format("shop", ["smallshelf"])})
     secrets = {"PIP_INDEX_URL": f"http://{USER}:{quote(PASSWORD, safe='')}@{server}/public/"}
-    release, _ = build(builder, shop, "smallshelf", secrets=secrets, checks={"version": version})
+    release, _ = build(builder, shop, "smallshelf", secrets=secrets)
     assert imported(release) == "smallshelf 1.0"
-    assert ("/public/smallshelf/" in requested) == is_asked
+    assert "/public/smallshelf/" not in requested
 
 
 @only_long

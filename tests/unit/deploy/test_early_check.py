@@ -4,13 +4,14 @@ import json
 import subprocess
 
 import pytest
-from build_fakes import content
+from build_fakes import content, unpack
+from rollout_fakes import NEW, OLD
 
 from bulkhead.config.description.application import Application
 from bulkhead.errors import RefusedError
 from bulkhead.node.app_check.draft import IS_DRAFT
 from bulkhead.node.release.application import check_program
-from bulkhead.operations.commands.deploy import early_check
+from bulkhead.operations.commands.deploy import early_check, target
 from bulkhead.operations.releases.build.run import find_or_build
 from bulkhead.operations.releases.build.source import SourceFile
 from bulkhead.operations.releases.failure import cause_of
@@ -18,7 +19,7 @@ from tests.sources import write
 from tests.unit.config.test_app_check import HOST
 from tests.unit.config.test_overlay import HOSTS, POSTGRES, Project
 from tests.unit.config.test_overlay import python as python
-from tests.unit.deploy import test_builds
+from tests.unit.deploy import simulated_hosts, test_builds
 
 pytestmark = pytest.mark.real_programs
 home, builder, shop = test_builds.home, test_builds.builder, test_builds.shop
@@ -30,9 +31,10 @@ CONSOLE = 'EMAIL_BACKEND = "django.core.mail.backends.console.EmailBackend"\n'
 
 def test_draft_precedes_the_build_commands_and_is_never_stored(builder, shop, tmp_path):
     ran, drafts = tmp_path / "ran", []
-    write(shop, {"requirements.txt": ""})
+    write(shop, {"requirements.txt": "", "conf.py": "open('made_on_import', 'w'); raise KeyError"})
     parts = {"source": str(shop), "build": [["touch", str(ran), "built"]]}
     parts |= {"static": {"url": "/static/", "directory": "public"}}
+    parts |= {"environment": {"DJANGO_SETTINGS_MODULE": "conf"}}
     inventory = builder.inventory(SHOP | parts, builder_secrets=test_builds.offline(builder))
 
     def refuse(draft, _files):
@@ -44,10 +46,9 @@ def test_draft_precedes_the_build_commands_and_is_never_stored(builder, shop, tm
     (draft,) = drafts
     assert not ran.exists()
     assert not list(draft.store.glob("*.json"))
-    listing = subprocess.check_output(
-        f"zstd -dc {' '.join(draft.manifest.files)} | tar -ti", shell=True, cwd=draft.store, text=True
-    )
-    assert "app/public" in [line.rstrip("/") for line in listing.splitlines()]
+    unpack(draft, tmp_path / "draft")
+    assert (tmp_path / "draft/app/public").is_dir()
+    assert (tmp_path / "draft/app/made_on_import").exists()
 
     release = find_or_build(inventory, builder, print, check_draft=lambda draft, _: drafts.append(draft))
     assert release.id == draft.id
@@ -132,3 +133,29 @@ def test_problem_that_the_build_may_fix_is_a_warning(python, tmp_path, settings,
 @pytest.mark.parametrize(("settings", "waive"), [("", []), (CONSOLE, ["mail"])])
 def test_settings_that_pass_print_nothing(python, tmp_path, settings, waive):
     assert checked(python, tmp_path, settings, checks={"waive": waive}) == []
+
+
+@pytest.mark.parametrize(("live", "is_unsafe"), [(None, False), (None, True), (OLD, False)])
+def test_only_a_first_deploy_checks_a_draft(tmp_path, monkeypatch, live, is_unsafe):
+    cluster = simulated_hosts.Cluster(tmp_path, monkeypatch, release=live)
+    finish = target.find_or_build
+
+    def build(*_arguments, check_draft, **_options):
+        if check_draft:
+            check_draft(finish(), [])
+        cluster.calls.append("build")
+        return finish()
+
+    monkeypatch.setattr(target, "find_or_build", build)
+    if is_unsafe:
+        problem = {"check": "debug", "setting": "DEBUG", "message": "DEBUG is on"}
+        monkeypatch.setattr(early_check.DeployCluster, "load_settings", lambda *_: {"problems": [problem]})
+        assert isinstance(cluster.bulkhead("deploy"), RefusedError)
+        assert "build" not in cluster.calls
+        return
+    cluster.succeeds("deploy")
+    built = cluster.calls.index("build")
+    early = [call for call in cluster.calls[:built] if call.endswith(("receive", "check"))]
+    assert early == ([] if live else ["host1 receive", "host1 check"])
+    assert {"host1 receive", "host1 check"} <= set(cluster.calls[built:])
+    assert cluster.runs_only(NEW)

@@ -251,3 +251,61 @@ def test_extra_index_needs_hashes(tmp_path):
     text = "--extra-index-url https://packages.example.com/simple/\nshelf==1"
     assert read(write(tmp_path, {"requirements.txt": text})).unlocked_sources
     assert not read(write(tmp_path, {"requirements.txt": f"{text} {HASH}"})).unlocked_sources
+
+
+EXTRAS = """
+[project]
+name = "shop"
+version = "1"
+requires-python = ">=3.11"
+dependencies = []
+optional-dependencies = {S3_Files = ["bucket"], all = ["shop[s3-files]", "shop[all]"], docs = ["manual"]}
+[dependency-groups]
+web = [{include-group = "base"}]
+base = ["server"]
+dev = ["linter"]
+"""
+
+
+@pytest.mark.parametrize(
+    ("build_system", "wanted"), [("", ["bucket", "server"]), (PROJECT, ["-e .[all]", "server"])]
+)
+def test_pyproject_installs_the_named_extras_and_groups(tmp_path, build_system, wanted):
+    write(tmp_path, {"pyproject.toml": build_system + EXTRAS})
+    assert read(tmp_path, given="pyproject.toml[all, web]").wanted.splitlines() == wanted
+
+
+@pytest.mark.parametrize(("names", "wanted"), [("s3-files,web", {"bucket", "server"}), ("dev", {"linter"})])
+def test_uv_lock_installs_the_named_extras_and_groups(tmp_path, names, wanted):
+    sources = "[tool.uv.sources]\n"
+    for name in ("bucket", "manual", "server", "linter"):
+        write(tmp_path, {f"{name}/pyproject.toml": f'[project]\nname = "{name}"\nversion = "1"'})
+        sources += f'{name} = {{path = "{name}"}}\n'
+    write(tmp_path, {"pyproject.toml": EXTRAS + sources})
+    subprocess.run([find_uv_bin(), "lock", "--offline", "--python", sys.executable], cwd=tmp_path, check=True)
+    assert set(read(tmp_path, given=f"uv.lock[{names}]").directories) == wanted
+
+
+POETRY_EXTRAS = """
+[tool.poetry]
+dependencies = {bucket = {version = "*", optional = true}, manual = {version = "*", optional = true}}
+extras = {s3-files = ["Bucket"], docs = ["manual"]}
+group = {web = {dependencies = {server = "*"}}, dev = {dependencies = {linter = "*"}}}
+"""
+
+
+@pytest.mark.parametrize("pyproject", [EXTRAS, POETRY_EXTRAS])
+def test_poetry_lock_installs_the_named_extras_and_groups(tmp_path, pyproject):
+    names = ("bucket", "manual", "server", "linter")
+    packages = "".join(f'[[package]]\nname = "{name}"\nversion = "1"\n' for name in names)
+    write(tmp_path, {"pyproject.toml": pyproject, "poetry.lock": packages})
+    assert read(tmp_path, given="poetry.lock[s3-files,web]").lock("3.13.5").split() == [
+        "bucket==1",
+        "server==1",
+    ]
+
+
+@pytest.mark.parametrize(("given", "named"), [("pyproject.toml[s4]", "s4"), ("requirements.txt[web]", "web")])
+def test_unknown_extra_is_refused(tmp_path, given, named):
+    write(tmp_path, {"pyproject.toml": EXTRAS, "requirements.txt": ""})
+    assert named in refusal(tmp_path, given=given)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -15,8 +15,8 @@ from packaging.utils import canonicalize_name
 
 from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.build import indexes
+from bulkhead.operations.releases.build.extras import Selection, requirements
 from bulkhead.operations.releases.build.source import read_toml
-from bulkhead.operations.releases.build.uv import PRODUCTION
 
 Package = Mapping[str, Any]
 # Poetry also writes ^1.2 and ~1.2, and 1.2 for ==1.2.
@@ -36,13 +36,13 @@ class _MarkerError(Exception):
     """Its argument is the package's name."""
 
 
-def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
+def reader(file: Path, project: Path, selected: Selection) -> Callable[[str | None], list[str]]:
     """Returns a function that gives the lock's lines for a Python version, or for all versions with None."""
     lock, pyproject = read_toml(file), read_toml(project / "pyproject.toml")
     packages: dict[str, list[Package]] = {}
     for package in lock.get("package", ()):
         packages.setdefault(canonicalize_name(package["name"]), []).append(package)
-    wanted = list(_main(pyproject))
+    wanted = list(_main(pyproject, selected))
     for dependency in wanted:
         if not any(
             allows(dependency.versions, package["version"]) for package in packages.get(dependency.name, ())
@@ -72,24 +72,26 @@ def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
     return lines
 
 
-def _main(pyproject: Mapping[str, Any]) -> Iterator[Wanted]:
-    """Yields the project's dependencies, including its production groups."""
+def _main(pyproject: Mapping[str, Any], selected: Selection) -> Iterator[Wanted]:
+    """Yields the project's dependencies, including the selected extras and groups."""
     project, tool = pyproject.get("project", {}), pyproject.get("tool", {}).get("poetry", {})
-    for text in project.get("dependencies", ()):
+    for text in (*project.get("dependencies", ()), *requirements(pyproject, selected)):
         requirement = Requirement(text)
         versions, marker = str(requirement.specifier), str(requirement.marker or "")
         yield Wanted(canonicalize_name(requirement.name), versions, marker, frozenset(requirement.extras))
     if "dependencies" not in project:
-        yield from _dependencies(tool.get("dependencies", {}))
-    for group in PRODUCTION:
+        optional = [name for extra in selected.extras for name in tool.get("extras", {}).get(extra, ())]
+        yield from _dependencies(tool.get("dependencies", {}), {*map(canonicalize_name, optional)})
+    for group in selected.groups:
         yield from _dependencies(tool.get("group", {}).get(group, {}).get("dependencies", {}))
 
 
-def _dependencies(table: Mapping[str, Any]) -> Iterator[Wanted]:
+def _dependencies(table: Mapping[str, Any], optional: Collection[str] = ()) -> Iterator[Wanted]:
+    """`optional`: the optional packages to include."""
     for name, value in table.items():
         for constraint in value if isinstance(value, list) else [value]:
             constraint = constraint if isinstance(constraint, dict) else {"version": constraint}
-            is_extra = "extra ==" in constraint.get("markers", "")
+            is_extra = "extra ==" in constraint.get("markers", "") or canonicalize_name(name) in optional
             if name != "python" and (is_extra or not constraint.get("optional")):
                 versions, extras = constraint.get("version", ""), frozenset(constraint.get("extras", ()))
                 platform = f'sys_platform == "{constraint["platform"]}"' if "platform" in constraint else ""
@@ -153,7 +155,7 @@ def _matching(versions: list[Package], wanted: Wanted, python: str | None) -> li
         marker = package.get("markers", "")
         marker = marker.get("main", "") if isinstance(marker, dict) else marker
         limits = Wanted(wanted.name, marker=marker, python=package.get("python-versions", "*"))
-        if _is_required(limits, python, frozenset()):
+        if _is_required(limits, python, frozenset(re.findall(r'extra == "(.+?)"', marker))):
             matching.append(package)
     return ([package for package in matching if allows(wanted.versions, package["version"])] or matching)[-1:]
 

@@ -18,7 +18,7 @@ from typing import Any
 from packaging.utils import canonicalize_name
 
 from bulkhead.errors import SettingsError
-from bulkhead.operations.releases.build import indexes, poetry, uv
+from bulkhead.operations.releases.build import extras, indexes, poetry, uv
 from bulkhead.operations.releases.build.source import NEVER_SOURCE, Source, read_toml
 
 SEARCHED = ("uv.lock", "poetry.lock", "requirements.txt", "pyproject.toml")
@@ -57,12 +57,13 @@ class Requirements:
 
 
 def read(source: Source, given: str | None) -> Requirements:
-    """`given`: the file's name in the project; None to search for it."""
+    """`given`: the file's name in the project, and any `[EXTRA,GROUP]`; None to search for it."""
+    given, wanted = extras.split(given) if given else (None, [])
     file = _find_file(source, given)
     name = os.path.relpath(file, source.root)
     if reader := LOCKS.get(file.name):
         project = _project_of(file, source)
-        lines = reader(file, project)
+        lines = reader(file, project, extras.selected(project / "pyproject.toml", wanted))
         all_lines = [_normalized(line, file.parent, source) for line in lines(None)]
         return Requirements(
             name,
@@ -71,13 +72,23 @@ def read(source: Source, given: str | None) -> Requirements:
             python=_python(project / "pyproject.toml"),
         )
     if file.name == "pyproject.toml":
-        packages = _of_project(file)
-        unlocked = Requirements(name, None, unlocked_sources=_unlocked_sources(name, read_toml(file)))
+        selected = extras.selected(file, wanted)
+        packages = _of_project(file, selected)
+        unlocked = Requirements(
+            name, None, unlocked_sources=_unlocked_sources(name, read_toml(file), selected)
+        )
         if packages is not None:
             return replace(unlocked, wanted=_text(packages), python=_python(file))
         location = os.path.relpath(file.parent, source.project)
         directories = (os.path.relpath(file.parent, source.root),)
-        return replace(unlocked, wanted=f"-e {location}\n", directories=directories)
+        suffix = f"[{','.join(selected.extras)}]" if selected.extras else ""
+        groups = extras.requirements(read_toml(file), selected._replace(extras=()))
+        return replace(unlocked, wanted=_text([f"-e {location}{suffix}", *groups]), directories=directories)
+    if wanted:
+        raise SettingsError(
+            f"application.requirements names extras, but {name} has none.",
+            hint=f"Remove the brackets, and add `-e .[{','.join(wanted)}]` to that file.",
+        )
     return _of_text(source, file)
 
 
@@ -170,7 +181,7 @@ def _python(file: Path) -> str:
     return str(project.get("project", {}).get("requires-python", poetry_python))
 
 
-def _of_project(file: Path) -> list[str] | None:
+def _of_project(file: Path, selected: extras.Selection) -> list[str] | None:
     """Returns the dependencies, or None if the project is itself a package. Like uv, it assumes that when
     there is a build system."""
     project = read_toml(file)
@@ -179,21 +190,20 @@ def _of_project(file: Path) -> list[str] | None:
         raise SettingsError(f"{file.parent} has no poetry.lock.", hint="Run `poetry lock` there.")
     if "build-system" in project or "dependencies" in tables.get("dynamic", ()):
         return None
-    return _dependencies(project)
+    return _dependencies(project, selected)
 
 
-def _dependencies(project: dict[str, Any]) -> list[str]:
-    tables = project.get("project", {})
-    groups = (project.get("dependency-groups", {}), tables.get("optional-dependencies", {}))
-    production = [line for table in groups for name in uv.PRODUCTION for line in table.get(name, ())]
-    return [*tables.get("dependencies", ()), *(line for line in production if isinstance(line, str))]
+def _dependencies(project: dict[str, Any], selected: extras.Selection) -> list[str]:
+    return [*project.get("project", {}).get("dependencies", ()), *extras.requirements(project, selected)]
 
 
-def _unlocked_sources(name: str, project: dict[str, Any]) -> str:
+def _unlocked_sources(name: str, project: dict[str, Any], selected: extras.Selection) -> str:
     """pip ignores the tables in which uv, Poetry and PDM say where a package comes from."""
     tools = project.get("tool", {})
     table = tools.get("uv", {})
-    wanted = {canonicalize_name(re.split(r"[^\w.-]", line.strip())[0]) for line in _dependencies(project)}
+    wanted = {
+        canonicalize_name(re.split(r"[^\w.-]", line.strip())[0]) for line in _dependencies(project, selected)
+    }
     is_dynamic = "dependencies" in project.get("project", {}).get("dynamic", ())
     private = [key for key in table.get("sources", ()) if is_dynamic or canonicalize_name(key) in wanted]
     if private:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import time
-from functools import partial
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from bulkhead.cluster.connections import Connections
@@ -105,7 +105,8 @@ def find_or_build(
             say(f"Locked them in {file}. Releases with the same requirements reuse this lock.")
         lock, resolved_lock = file.read_text(), file.name
     has_bucket = bool(inventory.variables.get("uploads_s3") or inventory.hosts("object_stores"))
-    lock, notes = additions.completed(lock, has_bucket=has_bucket, has_cache=bool(application.cache))
+    has_cache = bool(application.cache or application.job_queue)
+    lock, notes = additions.completed(lock, has_bucket=has_bucket, has_cache=has_cache)
     release = release_id(application, build_inputs.files, platform, lock, bundled)
     fetch(inventory, release)
     if archived := stored(store, release):
@@ -125,6 +126,8 @@ def find_or_build(
         "frontends": [frontend.model_dump() for frontend in application.frontends],
         "directory": build_inputs.directory,
         "lock": lock,
+        "wanted": build_inputs.requirements.wanted,
+        "files": build_inputs.requirements.files,
         "modules": modules.files(),
         "debian": inputs.debian_packages(application),
         "placeholders": placeholders(application, varying),

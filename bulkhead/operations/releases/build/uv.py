@@ -15,10 +15,10 @@ from uv import find_uv_bin
 
 from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.build import indexes
+from bulkhead.operations.releases.build.extras import Selection
 from bulkhead.operations.releases.build.source import read_toml
 
-EXPORT = ["export", "--frozen", "--no-dev", "--no-header", "--no-annotate", "--offline", "--no-progress"]
-PRODUCTION = ("prod", "production")  # groups and extras that a release needs
+EXPORT = ["export", "--frozen", "--no-header", "--no-annotate", "--offline", "--no-progress"]
 
 
 def has_member(lock: Path, project: Path) -> bool:
@@ -30,13 +30,16 @@ def has_member(lock: Path, project: Path) -> bool:
     return any(path in (source.get("editable"), source.get("virtual")) for source in sources)
 
 
-def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
+def reader(file: Path, project: Path, selected: Selection) -> Callable[[str | None], list[str]]:
     """Returns a function that gives the lock's lines. pip later selects those for the Python version."""
     lock = read_toml(file)
     _require_match(file, project, lock)
+    options = [f"--extra={name}" for name in selected.extras]
+    options += [f"--group={name}" for name in selected.groups]
+    options += [] if "dev" in selected.groups else ["--no-dev"]
     result = subprocess.run(
         # Without the project's settings for uv, which may require another version of it.
-        [find_uv_bin(), *EXPORT, "--no-config", *_production(read_toml(project / "pyproject.toml"))],
+        [find_uv_bin(), *EXPORT, "--no-config", *options],
         cwd=project,
         env={**os.environ, "UV_PYTHON_DOWNLOADS": "never"},
         capture_output=True,
@@ -56,14 +59,6 @@ def reader(file: Path, project: Path) -> Callable[[str | None], list[str]]:
     for line in result.stdout.replace("\\\n", "").splitlines():
         lines.append(" ".join(line.split()) + indexes.origin(registries.get(line.partition(" ")[0], "")))
     return lambda _python: lines
-
-
-def _production(pyproject: dict[str, Any]) -> list[str]:
-    tables = {
-        "--group": pyproject.get("dependency-groups", {}),
-        "--extra": pyproject.get("project", {}).get("optional-dependencies", {}),
-    }
-    return [f"{option}={name}" for option, table in tables.items() for name in PRODUCTION if name in table]
 
 
 def _require_match(file: Path, project: Path, lock: dict[str, Any]) -> None:
