@@ -1,4 +1,4 @@
-"""Cron jobs, entrypoint steps and Debian packages in the project's own deployment files."""
+"""What else the project's own deployment provides: cron jobs, entrypoint steps, Debian packages and mail."""
 
 from __future__ import annotations
 
@@ -34,6 +34,11 @@ def decide(settings: Settings, description: Description) -> None:
     _timers(settings, description)
     _entrypoints(settings.layout, description)
     _packages(settings, description)
+    if any(re.search(r"\.(console|filebased|locmem)\.", text) for text in settings.texts("EMAIL_BACKEND")):
+        description.remark(
+            "A deploy stops if EMAIL_BACKEND sends no mail. Set a mail server, or add to `application`: "
+            "checks: {waive: [mail]}"
+        )
 
 
 def _texts(layout: Layout, *patterns: str) -> Iterator[tuple[str, str]]:

@@ -14,7 +14,7 @@ from bulkhead.config.uploads import needs_directory
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.layout import Layout
 from bulkhead.projects.inspection.paths import directories_of, directory
-from bulkhead.projects.inspection.settings import Settings
+from bulkhead.projects.inspection.settings import Settings, Statement
 
 # Files that an application writes to while it runs.
 _WRITTEN = (".sqlite3", ".sqlite", ".db", ".log")
@@ -61,7 +61,9 @@ def static(settings: Settings, description: Description) -> None:
         is_taken = is_source or layout.tree.below(layout.base / "staticfiles", "*")
         path = PurePosixPath("collected_static" if is_taken else "staticfiles")
     relative = os.path.relpath(layout.base / path, layout.home)
-    description.managed["STATIC_ROOT"] = f'os.path.normpath(os.path.join(_ROOT, "{relative}"))'
+    description.managed["STATIC_ROOT"] = _typed(
+        settings, "STATIC_ROOT", f'os.path.normpath(os.path.join(_ROOT, "{relative}"))'
+    )
     configured = settings.value("STATIC_URL")
     url = _url(configured, "/static/")
     if isinstance(configured, str) and "//" in configured:
@@ -70,6 +72,22 @@ def static(settings: Settings, description: Description) -> None:
     if remote := _remote_storages(settings, "STORAGES"):
         description.state(_LOCAL_STATIC.replace("REMOTE)", f"{_tuple(remote)})"))
     description.application["static"] = Line({"url": url, "directory": str(path)})
+
+
+def _typed(settings: Settings, name: str, expression: str) -> str:
+    """Keeps a setting a Path if it is one, because the project's code may use `/` on it."""
+    return f"pathlib.Path({expression})" if _is_path(settings, ast.Name(name), None) else expression
+
+
+def _is_path(settings: Settings, value: ast.expr, at: Statement | None) -> bool:
+    match value:
+        case ast.Name(id=name):
+            return any(_is_path(settings, source.value, source) for source in settings.current(name, at)[:1])
+        case ast.Call(func=function):
+            return bool(
+                re.fullmatch(r"(pathlib\.)?Path|.*\.(joinpath|resolve|absolute)", ast.unparse(function))
+            )
+    return isinstance(value, ast.BinOp) and isinstance(value.op, ast.Div)
 
 
 def has_collected_static(settings: Settings) -> bool:
@@ -85,7 +103,7 @@ def uploads(settings: Settings, description: Description) -> None:
     if not has_files and not settings.current("MEDIA_ROOT"):
         return
     media: dict[str, object] = {"volume": UPLOADS}
-    description.managed["MEDIA_ROOT"] = 'os.environ["MEDIA_ROOT"]'
+    description.managed["MEDIA_ROOT"] = _typed(settings, "MEDIA_ROOT", 'os.environ["MEDIA_ROOT"]')
     if (variable := settings.direct(ast.Name("MEDIA_ROOT"))) and variable.name not in PROVIDED:
         description.aliases[variable.name] = Line("MEDIA_ROOT")
     for root, url, default in _PROTECTED:
@@ -122,7 +140,8 @@ def uploads(settings: Settings, description: Description) -> None:
     description.files[VOLUMES] = VOLUMES_TEXT
     # Code that uses the directory may also derive paths from `file.url`.
     is_signed = not needs_directory(media) and description.state(_SIGNED_LINKS)
-    urls = (settings.value("MEDIA_URL"), *sorted(settings.texts("MEDIA_URL")))
+    paths = [text for text in settings.texts("MEDIA_URL") if text.endswith("/")]  # as Django requires
+    urls = (settings.value("MEDIA_URL"), *sorted(paths))
     if url := next(filter(None, (_url(text, "") for text in urls)), ""):
         link = "is a signed link" if is_signed else "on a volume is NOT FOUND unless a view serves it"
         description.remark(

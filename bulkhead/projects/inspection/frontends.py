@@ -7,8 +7,9 @@ import re
 from pathlib import PurePosixPath
 from typing import Any
 
-from bulkhead.config.description.frontends import NODE
+from bulkhead.config.description.frontends import NODE, PACKAGE
 from bulkhead.node.build_release.frontends import LOCKS
+from bulkhead.projects.inspection import image_packages
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.layout import ASIDE, HERE, Layout
 from bulkhead.projects.inspection.settings import Settings
@@ -34,6 +35,8 @@ _PRODUCTION = (
     "compile",
     "dist",
 )
+# npm packages whose program has another name.
+_PROGRAMS = {"less": "lessc", "typescript": "tsc", "coffeescript": "coffee", "uglify-js": "uglifyjs"}
 _PART = re.compile(r"(build|compile)[:_-].*|.*[:_-](build|compile)")
 _DEVELOPMENT = re.compile(r"watch|dev|test|doc|storybook|analy|serve|lint")
 
@@ -88,6 +91,9 @@ def decide(settings: Settings, description: Description) -> None:
             frontend |= {"scripts": scripts} if scripts != ["build"] else {}
             frontend |= {"node": node} if (node := _node(layout, folder)) != NODE else {}
             frontend |= {"keep_node_modules": True} if is_served and is_live else {}
+            frontend |= {"tools": tools} if (tools := _tools(settings, folder)) else {}
+            if is_served and image_packages.omits_dev_packages(layout):
+                frontend["collected_dev_packages"] = _served_dev_packages(settings, folder)
             frontends.append(frontend)
             built += [folder] if scripts else []
         elif _manifest(layout, folder).get("dependencies"):
@@ -96,6 +102,35 @@ def decide(settings: Settings, description: Description) -> None:
             )
     if frontends:
         description.application["frontends"] = Line(frontends)
+    used = [tool for frontend in frontends for tool in frontend.get("tools", ())]
+    if unused := [tool for tool in image_packages.global_tools(layout) if tool not in used]:
+        description.remark(
+            f"The container image also installs {', '.join(unused)} from npm. If the build needs that, "
+            "add it to `tools` of a front end. Hosts have no Node.js."
+        )
+
+
+def _tools(settings: Settings, folder: PurePosixPath) -> list[str]:
+    """The image's global npm packages whose programs the scripts or the settings name."""
+    layout = settings.layout
+    texts = [text for name in settings.names for text in settings.texts(name)]
+    words = set(re.findall(r"[\w-]+", " ".join([str(_manifest(layout, folder).get("scripts")), *texts])))
+    return [
+        tool
+        for tool in image_packages.global_tools(layout)
+        for name in [re.sub(r"(?<!^)@.*", "", tool)]
+        if words & {_PROGRAMS.get(name), name, re.sub(r"^@|[-/](cli|embedded)$", "", name)}
+    ]
+
+
+def _served_dev_packages(settings: Settings, folder: PurePosixPath) -> list[str]:
+    """Development packages that pages use, although the image omits the others."""
+    tree, base = settings.layout.tree, settings.layout.base
+    texts = [*(text for name in settings.names for text in settings.texts(name))]
+    texts += [tree.text(path) for pattern in ("*.html", "*.css") for path in tree.below(base, pattern)]
+    text, names = "\n".join(texts), _manifest(settings.layout, folder).get("devDependencies")
+    valid = [name for name in names if re.fullmatch(PACKAGE, name)] if isinstance(names, dict) else []
+    return [name for name in valid if f"{name}/" in text or name in texts]
 
 
 def _manifest(layout: Layout, folder: PurePosixPath) -> dict[str, Any]:

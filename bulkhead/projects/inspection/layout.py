@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 from bulkhead.errors import SettingsError
+from bulkhead.projects.inspection import dockerfile
 from bulkhead.projects.inspection.tree import Tree
 
 HERE = PurePosixPath(".")
@@ -62,9 +63,18 @@ class Layout:
         return ""
 
     def images(self) -> Iterator[str]:
-        """Files that build container images."""
-        for pattern in ("Dockerfile*", "*.Dockerfile", "Containerfile"):
-            yield from map(self.tree.text, self.tree.below(HERE, pattern))
+        """The resolved Dockerfiles for production, the most likely one first; or else all others."""
+        patterns = ("Dockerfile*", "*.[Dd]ockerfile", "Containerfile")
+        paths = [path for pattern in patterns for path in self.tree.below(HERE, pattern)]
+        words = {path: set(re.split("[/._-]", str(path).lower())) for path in paths}
+        aside = {*ASIDE, *DEVELOPMENT, "devcontainer", "github", "dockerignore"} - {"base"}
+
+        def rank(path: PurePosixPath) -> tuple[bool | int, ...]:
+            is_other = not re.search("python|pip|uv |poetry", self.tree.text(path))
+            return is_other, words[path].isdisjoint(PRODUCTION), "base" in words[path], len(path.parts)
+
+        for path in sorted([path for path in paths if words[path].isdisjoint(aside)] or paths, key=rank):
+            yield dockerfile.resolved(self.tree.text(path))
 
     def start_files(self) -> Iterator[str]:
         return map(self.tree.text, self.start_paths())
@@ -130,12 +140,30 @@ def settings_candidates(layout: Layout) -> dict[str, str]:
         for module in (f"{package}.{suffix}" for suffix in (*PRODUCTION, *_PLATFORMS)):
             if tree.find(module, layout.bases):
                 candidates.setdefault(module, "its name suggests production")
+    if all(map(is_development, candidates)):
+        for module in _without_debug(layout, next(iter(candidates), "")):
+            candidates.setdefault(module, "it turns DEBUG off")
 
     def rank(name: str) -> tuple[bool, ...]:
         is_package = any(other.startswith(f"{name}.") for other in candidates)
         return name.rpartition(".")[2] not in PRODUCTION, is_development(name), is_package
 
     return {name: candidates[name] for name in sorted(candidates, key=rank)}
+
+
+def _without_debug(layout: Layout, module: str) -> list[str]:
+    """The modules beside this one that turn DEBUG off and name hosts, the largest first."""
+    tree, path = layout.tree, layout.tree.find(module, layout.bases)
+    paths = (
+        [other for other in tree.below(path.parent, "*.py") if other.parent == path.parent] if path else []
+    )
+    return [
+        layout.module_of(other)
+        for other in sorted(paths, key=lambda other: -len(tree.text(other)))
+        if re.search(r"(?m)^DEBUG = (\w+ = )?False", tree.text(other))
+        and "ALLOWED_HOSTS" in tree.text(other)
+        and not is_development(other.stem)
+    ]
 
 
 def is_development(module: str) -> bool:

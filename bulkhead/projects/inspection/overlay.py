@@ -90,6 +90,8 @@ def _write_settings(layout: Layout, module: str, description: Description) -> No
         )
     assignments = "\n".join([*(f"{name} = {value}" for name, value in managed.items()), _COOKIES])
     imports = "import os"
+    if "pathlib." in assignments:
+        imports += "\nimport pathlib"
     if any("re.search" in statement for statement in after):
         imports += "\nimport re"
     if any("urlsplit(" in statement for statement in after):

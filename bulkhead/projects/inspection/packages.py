@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import re
+import tomllib
 from pathlib import PurePosixPath
 
 from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.build import requirements
 from bulkhead.operations.releases.build.poetry import allows
 from bulkhead.operations.releases.build.source import Source
+from bulkhead.projects.inspection import image_packages
 from bulkhead.projects.inspection.description import Description, Line
-from bulkhead.projects.inspection.layout import HERE, LOCKED, PRODUCTION, Layout, lists
+from bulkhead.projects.inspection.layout import DEVELOPMENT, HERE, LOCKED, PRODUCTION, Layout, lists
 
 # Debian packages for hosts, and for the builder, which has a C compiler and the headers of PostgreSQL.
 NEEDED: dict[str, tuple[str, str]] = {
@@ -47,9 +49,13 @@ def _listed(layout: Layout, python: str, description: Description) -> str:
     usual = [name for name in usual if folder / name in tree.files]
     if usual and not {"uv.lock", "poetry.lock"}.intersection(files):
         files = usual
+    extras, installed = _extras(layout), _installed_files(layout)
+    if not {"uv.lock", "poetry.lock"}.intersection(files):
+        files = [*(installed if len(installed) == 1 else ["pyproject.toml"] if extras else []), *files]
     others = sorted(lists(tree, folder), key=lambda name: name not in ("base.txt", "requirements.txt"))
     for file in [*files, *(f"requirements/{name}" for name in others)]:
         relative = str((folder / file).relative_to(layout.base))
+        relative += f"[{','.join(extras)}]" if extras and not file.endswith(".txt") else ""
         try:
             read = requirements.read(Source(tree.root, str(layout.base), "", tree.root.name), relative)
             text = read.lock(f"{python}.0") if read.lock else read.wanted
@@ -63,7 +69,7 @@ def _listed(layout: Layout, python: str, description: Description) -> str:
             paths = [*read.files, *(f"{directory}/pyproject.toml" for directory in read.directories)]
             text += "\n".join(tree.text(PurePosixPath(path)) for path in paths)
         _name_other_files(layout, folder / file, description)
-        if relative not in LOCKED:
+        if relative != next((name for name in LOCKED if layout.base / name in tree.files), None):
             is_guess = file not in files and not re.search("/(base|requirements).txt", file)
             description.application["requirements"] = Line(relative, "a guess" if is_guess else "")
         return text
@@ -74,6 +80,26 @@ def _listed(layout: Layout, python: str, description: Description) -> str:
     note = f"no file lists the packages: {export} > requirements.txt"
     description.application["requirements"] = Line("requirements.txt", note, is_open=True)
     return ""
+
+
+def _extras(layout: Layout) -> list[str]:
+    try:
+        pyproject = tomllib.loads(layout.tree.text(layout.packages / "pyproject.toml"))
+        return image_packages.python_extras(layout, pyproject)
+    except (ValueError, AttributeError, TypeError):  # reading the requirements reports an invalid file
+        return []
+
+
+def _installed_files(layout: Layout) -> list[str]:
+    """The source's requirements files that its image installs, other than those for development."""
+    folder = layout.packages
+    files = [str(file.relative_to(folder)) for file in layout.tree.below(folder, "*.txt")]
+    matches = (
+        [file for file in files if f"/{path}".endswith(f"/{file}")][-1:]
+        for path in image_packages.requirements_files(layout)
+    )
+    names = dict.fromkeys(file for match in matches for file in match)
+    return [name for name in names if (DEVELOPMENT - {"base"}).isdisjoint(re.split("[/._-]", name))]
 
 
 def _name_other_files(layout: Layout, chosen: PurePosixPath, description: Description) -> None:

@@ -7,6 +7,7 @@ import re
 
 from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.projects.inspection.description import Description, Line
+from bulkhead.projects.inspection.environment import Variable, constant
 from bulkhead.projects.inspection.settings import Settings
 
 CACHE, JOBS = "CACHE_URL", "JOB_QUEUE_URL"
@@ -68,8 +69,58 @@ def decide(settings: Settings, description: Description) -> None:
         for variable in settings.variables(name):
             if _URL.fullmatch(variable.name) and variable.name not in PROVIDED:
                 description.aliases.setdefault(variable.name, Line(url))
+    if "CACHES" in used:
+        for variable in _of_cache(settings, "BACKEND"):
+            description.settings[variable.name] = Line(cache_backend(description))
+        for variable in _of_cache(settings, "LOCATION"):
+            if variable.name not in PROVIDED:
+                description.aliases.setdefault(variable.name, Line(CACHE))
+    _own_clients(settings, description)
     if "celery" in description.application:
         _broker(settings, description)
+
+
+def is_cache(settings: Settings) -> bool:
+    """Whether CACHES can name Redis, or needs a variable for its backend."""
+    return _names_redis(settings, "CACHES") or bool(_of_cache(settings, "BACKEND"))
+
+
+def cache_backend(description: Description) -> str:
+    """A project with django-redis may call its additional methods."""
+    has_library = "django-redis" in description.packages
+    return "django_redis.cache.RedisCache" if has_library else "django.core.cache.backends.redis.RedisCache"
+
+
+def _of_cache(settings: Settings, key: str) -> list[Variable]:
+    """The variables with this part of a cache that the settings require in any case."""
+    return [
+        variable
+        for part in settings.parts_of("CACHES")
+        if isinstance(part.node, ast.Dict) and not part.statement.tests
+        for name, value in zip(part.node.keys, part.node.values, strict=True)
+        if constant(name) == key
+        and (variable := settings.direct(value, part.statement))
+        and variable.default is None
+    ]
+
+
+def _own_clients(settings: Settings, description: Description) -> None:
+    """A setting such as REDIS_URL, with which the project's code connects by itself."""
+    tree, base = settings.layout.tree, settings.layout.base
+    for name in filter(re.compile(r"(\w+_)?(REDIS|VALKEY)_(URL|URI|DSN)").fullmatch, settings.names):
+        variable = settings.direct(ast.Name(name))
+        if not variable or variable.name in PROVIDED | description.names():
+            continue
+        is_needed = variable.is_required or "://" in str(variable.default)
+        if is_needed and any(f"settings.{name}" in tree.text(path) for path in tree.below(base, "*.py")):
+            description.aliases[variable.name] = Line(CACHE)
+            _provide(CACHE, description)
+
+
+def _names_redis(settings: Settings, name: str) -> bool:
+    return bool(re.search("redis|valkey", " ".join(settings.texts(name)).lower())) or any(
+        _URL.fullmatch(variable.name) and variable.is_required for variable in settings.variables(name)
+    )
 
 
 def _provide(url: str, description: Description) -> None:
@@ -82,9 +133,7 @@ def _provide(url: str, description: Description) -> None:
 
 def _uses_redis(settings: Settings, name: str, description: Description) -> bool:
     texts = " ".join(settings.texts(name)).lower()
-    is_named = re.search("redis|valkey", texts) or any(
-        _URL.fullmatch(variable.name) and variable.is_required for variable in settings.variables(name)
-    )
+    is_named = is_cache(settings) if name == "CACHES" else _names_redis(settings, name)
     if name == "CHANNEL_LAYERS" and "inmemory" in texts and not is_named:
         if "channels-redis" not in description.packages:
             description.remark(
@@ -99,16 +148,17 @@ def _uses_redis(settings: Settings, name: str, description: Description) -> bool
             description.remark('Set HUEY = RedisHuey(NAME, url=os.environ["JOB_QUEUE_URL"]) in the overlay.')
             return False
         is_installed = "huey.contrib.djhuey" in settings.texts("INSTALLED_APPS")
-        if re.search("(sqlite|file)huey", texts) and "redis" not in description.packages:
-            description.remark("Add redis to the packages: Huey's queue moves from its file to Valkey.")
         return bool(values or is_installed) and not re.search("(memory|sql|postgres)huey", texts)
     if name == "Q_CLUSTER":
         return bool(settings.current(name)) and not re.search(r"\b(orm|sqs|mongo)\b", texts)
-    return bool(settings.current(name)) if name == "RQ_QUEUES" else bool(is_named)
+    return bool(settings.current(name)) if name == "RQ_QUEUES" else is_named
 
 
 def _broker(settings: Settings, description: Description) -> None:
     """Celery prefers the variable CELERY_BROKER_URL to its settings, but not their options for Redis."""
+    for name in ("CELERY_TASK_ALWAYS_EAGER", "CELERY_ALWAYS_EAGER"):
+        if settings.value(name) not in (None, False):
+            description.state(f"{name} = False  # the cluster has workers\n")
     variables = [variable for name in _BROKERS for variable in settings.variables(name)]
     for variable in variables:
         if variable.is_required and variable.name not in PROVIDED | description.names():
