@@ -19,6 +19,7 @@ from bulkhead.projects.inspection import (
     local_cache,
     overlay,
     packages,
+    public_url,
     services,
     variables,
 )
@@ -91,7 +92,15 @@ def describe(root: Path, directory: str | None, name: str) -> Description:
     for decide in (
         *(variables.debug, variables.secret_key, variables.hosts, database.decide),
         *(files.static, files.uploads, files.writable, services.decide, variables.services),
-        *(variables.keys, variables.site, variables.required, variables.refusals, frontends.decide, _build),
+        *(
+            variables.keys,
+            variables.site,
+            public_url.decide,
+            variables.required,
+            variables.refusals,
+            frontends.decide,
+            _build,
+        ),
         *(local_cache.decide, chores.decide, variables.traced, _unset_variables),
     ):
         decide(settings, description)
