@@ -26,7 +26,7 @@ from bulkhead.status.tiers.load_balancers import acme
 
 # Codes of the findings that concern one application.
 APPLICATION_CODES = re.compile(
-    r"(pool|path|server|release|releases|deploy|queue|worker|scheduler|process|timer|cache)_.*"
+    r"(pool|path|server|release|releases|deploy|queue|worker|task|scheduler|process|timer|cache)_.*"
     r"|(database|broker|uploads)_login_refused|.*endpoint_failing|(converge|settings)_pending|maintenance_mode"
     r"|database_(session_blocking|cleanup_pending)"
 )

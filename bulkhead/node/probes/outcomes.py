@@ -21,6 +21,7 @@ from bulkhead.node.load_balancers import request_log
 
 READ_SECONDS = 8.0  # then it returns what it has, and the next reading continues
 HISTORY_SECONDS = 2.0  # a deploy waits for this
+MIN_ENTRIES = 100
 LIMIT_SECONDS = 20  # of a journalctl that hangs
 
 Line = list[Any]
@@ -78,7 +79,8 @@ def collect(identifier: str, options: list[str], limit: int, seconds: float) -> 
                 cursor = entry["__CURSOR"]
             if line := parse(entry.get("MESSAGE")):
                 lines.append([int(entry["__REALTIME_TIMESTAMP"]) / 1e6, *line])
-            if number >= limit or time.monotonic() > deadline:
+            # On a busy host, journalctl may need all the time to start. Its first entries then cost nothing.
+            if number >= limit or (number >= MIN_ENTRIES and time.monotonic() > deadline):
                 return {"cursor": cursor, "truncated": True, "lines": lines}
     return {"cursor": cursor, "truncated": False, "lines": lines}
 
