@@ -120,7 +120,8 @@ def test_loss_of_all_hosts_is_reported_afterwards():
     run("podman", "start", *map(container, HOSTS))
     try:
         webhook.wait_for("cluster_was_down", RECOVERY_SECONDS)
-        assert "cluster_was_down" in {notice["code"] for notice in healthy_status()["notices"]}
+        # After a start, Prometheus records its alerts only from the third evaluation on.
+        wait_until(lambda: "cluster_was_down" in {row["code"] for row in status()["notices"]}, 60, "a notice")
     finally:
         on("host1", "rm -f /var/lib/bulkhead-metrics/alive-before-boot")
 
