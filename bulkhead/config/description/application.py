@@ -78,7 +78,8 @@ class Application(Model):
     requirements: RelativePath | None = Field(
         None,
         description="File with the application's packages, relative to the project's directory. Default: the "
-        "first of uv.lock, poetry.lock, requirements.txt and pyproject.toml.",
+        "first of uv.lock, poetry.lock, requirements.txt and pyproject.toml. Extras and groups follow in "
+        "brackets: `uv.lock[s3,web]`.",
     )
     python: PythonVersion | None = Field(
         None, description="Version of Python, from 3.11 to 3.14, in quotes. Default: Debian's."

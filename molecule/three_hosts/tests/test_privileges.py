@@ -3,8 +3,10 @@
 import secrets
 import subprocess
 
+from bulkhead.cluster.connections import Connections
 from bulkhead.config import inventory
 from tests.lab_operator import on
+from tests.logins import refused_logins
 from tests.scenario import wait_until
 from tests.sequence.site import Site
 
@@ -41,3 +43,19 @@ def test_token_in_a_path_is_not_logged():
     site.attempt("GET", f"/reset/MQ/{token}/", site.addresses[0])
     wait_until(lambda: "/reset/MQ/*/" in logs(), 30, "the request is logged")
     assert not [line for line in logs().splitlines() if token in line and not line.startswith("Not Found")]
+
+
+def test_each_service_reports_a_wrong_password():
+    """With a copy of the application's settings, on a host."""
+    own = inventory.load()
+    host, settings = own.hosts("app_servers")[0], f"/etc/{own.application['name']}/environment"
+    wrong = r"""s/(_PASSWORD="|^CACHE_URL="[^@]*:|secret_key[^:]*: [^"]*")/&x/"""
+    with Connections() as connections:
+        assert refused_logins(connections, host, settings) == {}
+        connections.run(host, f"umask 077; sed -E '{wrong}' {settings} > /run/wrong-passwords")
+        refused = refused_logins(connections, host, "/run/wrong-passwords")
+        connections.run(host, "rm /run/wrong-passwords")
+    assert "password authentication failed" in refused["database_login"]
+    assert "ACCESS_REFUSED" in refused["broker_login"]
+    assert "WRONGPASS" in refused["cache_login"]
+    assert "key" in refused["uploads_login"]

@@ -2,10 +2,8 @@
 
 import pytest
 
-from bulkhead.cluster.connections import Connections
 from bulkhead.config import inventory
 from tests.lab_operator import STATE, bulkhead, findings, healthy_status, on
-from tests.logins import refused_logins
 from tests.scenario import wait_until
 from tests.sequence.site import Site
 from tests.webhook import Webhook
@@ -71,19 +69,3 @@ def test_health_checks_create_no_sessions():
     primary = healthy_status()["database"]["leader"]
     count = "cd / && sudo -u postgres psql -qtA journal -c 'SELECT count(*) FROM django_session'"
     assert on(primary, f"{count}; sleep 20; {count}").split() == [on(primary, count)] * 2
-
-
-def test_each_service_reports_a_wrong_password():
-    """With a copy of the application's settings, on a host."""
-    own = inventory.load()
-    host, settings = own.hosts("app_servers")[0], f"/etc/{own.application['name']}/environment"
-    wrong = r"""s/(_PASSWORD="|^CACHE_URL="[^@]*:|secret_key[^:]*: [^"]*")/&x/"""
-    with Connections() as connections:
-        assert refused_logins(connections, host, settings) == {}
-        connections.run(host, f"umask 077; sed -E '{wrong}' {settings} > /run/wrong-passwords")
-        refused = refused_logins(connections, host, "/run/wrong-passwords")
-        connections.run(host, "rm /run/wrong-passwords")
-    assert "password authentication failed" in refused["database_login"]
-    assert "ACCESS_REFUSED" in refused["broker_login"]
-    assert "WRONGPASS" in refused["cache_login"]
-    assert "key" in refused["uploads_login"]
