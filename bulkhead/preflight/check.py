@@ -15,6 +15,7 @@ from bulkhead.preflight import (
     caches,
     capacity,
     certificates,
+    collation,
     dns_failover,
     extensions,
     firewall,
@@ -44,6 +45,7 @@ RULES = (
     volumes.check,
     capacity.check,
     extensions.check,
+    collation.check,
     firewall.check,
     *(import_module(module).check for module in _TIER_MODULES if find_spec(module)),
     secrets.check,
@@ -57,7 +59,7 @@ RULES = (
 PER_APPLICATION = tuple(
     module.check
     for module in (
-        *(variables, names, groups, pools, background, volumes, capacity, extensions),
+        *(variables, names, groups, pools, background, volumes, capacity, extensions, collation),
         *(acme, caches, load_balancers, object_stores, secrets, settings),
     )
 )

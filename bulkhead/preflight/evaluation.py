@@ -24,10 +24,11 @@ from bulkhead.config.sources.ansible_scope import scope
 from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.config.tiers import TIERS
 from bulkhead.node.probes.converged import digest
-from bulkhead.preflight import play_inputs
+from bulkhead.preflight import collation, play_inputs
 from bulkhead.preflight.applications import entries
 from bulkhead.preflight.check import check
 from bulkhead.preflight.cluster import Cluster
+from bulkhead.preflight.obsolete import obsolete
 from bulkhead.preflight.plays import plays_of, read_yaml
 from bulkhead.preflight.scopes import Scopes
 from bulkhead.preflight.typos import typos
@@ -106,6 +107,11 @@ class Evaluation:
             for secret in (applications.PASSWORD, applications.SECRETS, applications.SITE_PASSWORD)
         ]
         return [*problems, *typos(files, NAMES.union(in_vault, *self._specs.values()))]
+
+    def warnings(self, files: Sequence[Path]) -> list[Problem]:
+        """What does not stop a converge."""
+        clusters = () if self._invalid_entries else (self._cluster, *self._cluster.additional.values())
+        return [*obsolete(files), *(warning for own in clusters for warning in collation.warnings(own))]
 
     def inputs(self) -> dict[str, Any]:
         """For each play, a digest of its inputs on each host (ADR 41)."""

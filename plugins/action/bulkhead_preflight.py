@@ -19,7 +19,6 @@ from bulkhead.cluster import recording
 from bulkhead.config.places import FILES
 from bulkhead.config.sources.inventory_files import own_files
 from bulkhead.preflight.evaluation import Evaluation
-from bulkhead.preflight.obsolete import obsolete
 
 
 class ActionModule(ActionBase):
@@ -39,7 +38,7 @@ class ActionModule(ActionBase):
         files = own_files(Path(source).resolve() for source in variables.get("ansible_inventory_sources", ()))
         problems = evaluation.problems(files)
         is_repeated = "converge_skipped" in variables  # a converge has run this play before its others
-        for line in () if is_repeated else obsolete(files):
+        for line in () if is_repeated else evaluation.warnings(files):
             self._display.display(f"WARNING: {line}", color=COLOR_WARN)
         if not problems:
             if directory := recording.directory():

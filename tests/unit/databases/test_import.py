@@ -229,3 +229,9 @@ def test_progress() -> None:
 def test_small_tables_are_compared_together() -> None:
     tables = [("a", 10), ("b", 10**9 - 10), ("c", 1), ("d", 10**10), ("e", 5)]
     assert groups(tables) == [["a", "b"], ["c"], ["d"], ["e"]]
+
+
+def test_note_names_the_schema_of_djangos_tables() -> None:
+    for schema, count in (("public", 0), ("old_app", 1)):
+        notes = import_checks.not_copied(OLD | {"tables": [[f"{schema}.django_migrations", 1]]})
+        assert sum(f"search_path = {schema}" in note for note in notes) == count

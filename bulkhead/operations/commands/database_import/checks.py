@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from bulkhead.config.description.collations import hazards
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError
 from bulkhead.status.units import byte_count, duration
@@ -262,6 +263,7 @@ def notes(facts: Facts) -> list[str]:
         messages.append(
             f"The source sorts text by {old['collation']}, and the cluster by {after}. To keep the order, "
             f"create the cluster's database with `collation: {before}` first (docs/databases.md#sort-order)."
+            + "".join(f" That {effect}." for effect in hazards(before))
         )
     return messages
 
@@ -298,6 +300,13 @@ def not_copied(old: Facts) -> list[str]:
         messages.append(
             f"Rows in the tables of extensions are not copied or compared: {', '.join(names)}. Copy any that "
             "you added with pg_dump --data-only --table."
+        )
+    tables = [name for name, _ in old.get("tables", ())]
+    homes = [name.rpartition(".")[0] for name in tables if name.endswith(".django_migrations")]
+    if homes and "public" not in homes:
+        messages.append(
+            f"Django's tables are in the schema {listed(homes)}. Before the cutover, run in "
+            f"`bulkhead db.shell`: ALTER DATABASE NAME SET search_path = {homes[0]}, public"
         )
     if names := old.get("settings"):
         messages.append(
