@@ -137,6 +137,7 @@ def dump(_context: Context, file: str, app: str | None = None) -> None:
     file="A file or directory of pg_dump, in any format. It may be gzipped.",
     no_backup="Skip the backup of the current data.",
     app=ONE,
+    search_path="The application's schemas, with commas. Default: as the dump shows.",
 )
 def load(
     _context: Context,
@@ -145,12 +146,14 @@ def load(
     yes: bool = False,
     dry_run: bool = False,
     app: str | None = None,
+    search_path: str | None = None,
 ) -> None:
     """Replace the application's database with a dump."""
     from bulkhead.operations.commands.restore.load import operate
 
+    schemas = [name.strip().strip('"') for name in search_path.split(",")] if search_path else []
     with session("db.load", yes, dry_run, select=one(app)) as run:
-        operate(*run, Path(file).expanduser(), backup=not no_backup)
+        operate(*run, Path(file).expanduser(), backup=not no_backup, schemas=schemas)
 
 
 @operation(app=ONE, accept_data_loss="Also drop the columns and tables of releases that were rolled back.")

@@ -91,7 +91,7 @@ EXAMPLES = {
     "db.patch": "--dry-run",
     "db.promote": "db3 --dry-run",
     "db.reinit": "db2",
-    "db.restore": "--to '10 min ago' --into db2",
+    "db.restore": "--to '10 min ago' --table shop_order",
     "db.shell": "",
     "db.switchover": "db2",
     "dead-letters": "--task shop.mail",

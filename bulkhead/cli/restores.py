@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import shlex
+
 from invoke.context import Context
 
-from bulkhead.cli.selection import ALL_OR_ONE, all_or_one
+from bulkhead.cli.selection import ALL_OR_ONE, all_or_one, one
 from bulkhead.cli.session import connected, session
+from bulkhead.errors import SettingsError
 from bulkhead.terminal.tasks import operation
 
 
 @operation(
     to="The recovery target: 14:05, '2026-12-22 14:05:30 UTC', '10 min ago'; or latest.",
-    into="Restore a copy on this database host instead, to recover one table without downtime.",
+    into="Restore a copy on this database host instead, without downtime.",
+    table="Restore only this table, beside the live one, as TABLE_restored.",
     remove="Delete the copy on the host of --into.",
     resume="Resume an interrupted restore.",
     back="Roll back an unfinished restore.",
@@ -31,12 +35,25 @@ def restore(
     dry_run: bool = False,
     all_apps: bool = False,
     app: str | None = None,
+    table: str | None = None,
 ) -> None:
     """Restore the database to a point in time."""
     from bulkhead.cluster.history import RESTORE
     from bulkhead.operations.commands.restore import application, copy, run
+    from bulkhead.operations.commands.restore.table import operate as restore_table
     from bulkhead.operations.skeleton.operation import Operation
 
+    if table is not None:
+        if not table or to in (None, "latest") or remove or resume or back or all_apps:
+            raise SettingsError(
+                "--table needs a name and a time, and cannot be combined with --remove, --resume, --back or "
+                "--all-apps.",
+                hint="Example: bulkhead db.restore --to '10 min ago' --table shop_order",
+            )
+        name = shlex.join([RESTORE, "--to", str(to), "--table", table])
+        with session(name, yes, dry_run, select=one(app)) as started:
+            restore_table(*started, table, str(to), into)
+        return
     with connected("db.restore", select=all_or_one(app)) as (inventory, connections):
         if into is not None:
             copying = Operation(inventory, f"{RESTORE} --into {into}", yes, dry_run)

@@ -7,10 +7,12 @@ main() prints the step's result as JSON, or the reason for a failure on standard
 import contextlib
 import json
 import os
+import pwd
+import re
 import shutil
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -26,19 +28,15 @@ LIVE_SOCKET = "/run/postgresql"
 # The names of applications have no dot, so these cannot be theirs.
 INCOMING = "bulkhead.copy"  # the new database, and the role that loads it
 REPLACED = "bulkhead.replaced"
-# A dump contains functions that run while it loads. They could undo a SET ROLE, so the load logs in without
-# privileges. This only lets the user postgres, who is the superuser already, log in as that role.
 MARK = "# bulkhead db.copy"
-LOGIN_RULES = {
-    "hba_file": f"local {INCOMING} {INCOMING} peer map=bulkhead_copy {MARK}\n",
-    "ident_file": f"bulkhead_copy postgres {INCOMING} {MARK}\n",
-}
 # Whatever the database's owner has configured, its code must not run in the superuser's session.
 OPTIONS = (
     "-c search_path=pg_catalog -c event_triggers=off -c role=none -c default_transaction_read_only=off"
     " -c statement_timeout=0 -c lock_timeout=0"
 )
 POLL_SECONDS = 0.05
+# Other roles keep their own search path and role.
+LOGIN_OPTIONS = "-c default_transaction_read_only=off -c statement_timeout=0 -c lock_timeout=0"
 
 # In the order of creation, which is that of their dependencies.
 EXTENSIONS = """
@@ -60,6 +58,24 @@ OUTSIDE_EXTENSIONS = """
 _COLLATION = """
     SELECT CASE datlocprovider WHEN 'i' THEN datlocale ELSE 'C' END FROM pg_database
     WHERE datname = current_database()"""
+# Without those of extensions. The number of rows is exact only between a load and ANALYZE.
+TABLES = """
+    SELECT c.oid, nspname, relname, relforcerowsecurity, pg_stat_get_live_tuples(c.oid)
+    FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
+    WHERE relkind IN ('r', 'p') AND nspname !~ '^(pg_|information_schema$)' AND NOT EXISTS (
+        SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')
+    ORDER BY 2, 3"""
+# Each rotation of the password creates a login with a higher number.
+_LOGIN = """
+    SELECT rolname FROM pg_roles WHERE rolcanlogin AND rolname ~ ('^' || %s || '(_[0-9]+)?$')
+    AND pg_has_role(oid, %s, 'member') ORDER BY oid DESC LIMIT 1"""
+_OWNER = "SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = current_database()"
+# In the order of precedence.
+_SEARCH_PATHS = """
+    SELECT substr(setting, length('search_path=') + 1)
+    FROM pg_db_role_setting LEFT JOIN pg_database AS d ON d.oid = setdatabase, unnest(setconfig) AS setting
+    WHERE setting ^@ 'search_path=' AND (setdatabase = 0 OR datname = current_database())
+    AND (setrole = 0 OR pg_get_userbyid(setrole) = %s) ORDER BY setrole = 0, setdatabase = 0"""
 RELATIONS = "SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('f', 'v', 'm')"
 _RENAME_LOCK = """
     SELECT pid FROM pg_locks JOIN pg_database AS d ON (classid, objid) = (d.tableoid, d.oid)
@@ -88,8 +104,14 @@ class Session:
 
 
 @contextlib.contextmanager
-def session(database: str = "postgres", socket: str = LIVE_SOCKET) -> Iterator[Session]:
-    connection = psycopg2.connect(host=socket, dbname=database, application_name="bulkhead", options=OPTIONS)
+def session(database: str = "postgres", socket: str = "", role: str = "postgres") -> Iterator[Session]:
+    connection = psycopg2.connect(
+        host=socket or LIVE_SOCKET,
+        dbname=database,
+        user=role,
+        application_name="bulkhead",
+        options=OPTIONS if role == "postgres" else LOGIN_OPTIONS,
+    )
     with contextlib.closing(connection):
         connection.autocommit = True
         yield Session(connection)
@@ -104,9 +126,9 @@ def _space() -> tuple[int, int]:
     return free_bytes(), reserve_bytes("/var/lib/postgresql")
 
 
-def inspect(database: str, socket: str = LIVE_SOCKET) -> dict[str, Any]:
+def inspect(database: str, socket: str = "") -> dict[str, Any]:
     with session(database, socket) as server:
-        extensions = server.query(EXTENSIONS)
+        extensions, path = server.query(EXTENSIONS), search_path(server)
         return {
             "bytes": server.column("SELECT pg_database_size(current_database())")[0],
             "extensions": {name: schema for name, schema, _ in extensions},
@@ -117,28 +139,48 @@ def inspect(database: str, socket: str = LIVE_SOCKET) -> dict[str, Any]:
                 " WHERE datname = current_database()"
                 " UNION SELECT slot_name FROM pg_replication_slots WHERE database = current_database()"
             ),
-            "migrations": _migrations(server),
+            "migrations": _migrations(server, path),
+            "search_path": path,
             "collation": server.column(_COLLATION)[0],
         }
 
 
-def _migrations(server: Session) -> list[str]:
+def search_path(server: Session) -> list[str]:
+    """The schemas in which the application's sessions look for tables."""
+    owner = server.column(_OWNER)[0]
+    setting = [*server.column(_SEARCH_PATHS, _login(server, owner)), '"$user", public'][0]
+    names = [
+        quoted.replace('""', '"') or bare.lower()
+        for quoted, bare in re.findall(r'"((?:[^"]|"")*)"|([^,\s]+)', setting)
+    ]
+    existing = server.column("SELECT nspname FROM pg_namespace")
+    return [name for name in (owner if name == "$user" else name for name in names) if name in existing]
+
+
+def _login(server: Session, owner: str) -> str:
+    return str([*server.column(_LOGIN, owner, owner), owner][0])
+
+
+def _migrations(server: Session, path: Sequence[str]) -> list[str]:
     """Django's applied migrations. A view of that name would run the application's code as the superuser."""
-    if server.column("SELECT relkind FROM pg_class WHERE oid = to_regclass('public.django_migrations')") != [
-        "r"
-    ]:
-        return []
-    return sorted(
-        f"{app}.{name}" for app, name in server.query("SELECT app, name FROM public.django_migrations")
-    )
+    schemas = {schema for _, schema, name, *_ in server.query(TABLES) if name == "django_migrations"}
+    for schema in path:
+        if schema in schemas:
+            applied = server.run("SELECT app, name FROM ONLY {}.django_migrations", schema)
+            return sorted(f"{app}.{name}" for app, name in applied)
+    return []
+
+
+def require_copy(server: Session) -> None:
+    if server.column("SHOW listen_addresses") != [""]:
+        sys.exit("the server accepts network connections, so it is not a temporary copy")
 
 
 def export(database: str, socket: str, privileged: Sequence[str]) -> list[str]:
     """Removes from the temporary copy what must not be in the dump, and returns the names of those objects.
     The target creates the `privileged` extensions and their schemas itself."""
     with session(database, socket) as copy:
-        if copy.column("SHOW listen_addresses") != [""]:
-            sys.exit(f"the server at {socket} accepts network connections, so it is not a temporary copy")
+        require_copy(copy)
         relations = set(copy.column(RELATIONS))
         omitted = []
         for kind, (catalog, column) in OMITTED.items():
@@ -158,16 +200,22 @@ def export(database: str, socket: str, privileged: Sequence[str]) -> list[str]:
     return omitted
 
 
-def prepare(extensions: Sequence[Sequence[str]], collation: str = "C") -> None:
-    """Creates the empty database with these extensions (name, schema), and the login that loads it."""
+def prepare(owner: str, extensions: Sequence[Sequence[str]], collation: str = "C") -> None:
+    """Creates the empty database, and the login that loads it."""
     clean()
     with session() as server:
         server.run("CREATE ROLE {} LOGIN", INCOMING)
-        _set_login_rules(server, present=True)
+        set_login_rules(server, INCOMING, INCOMING, _login(server, owner))
+    create_incoming(extensions, collation)
+
+
+def create_incoming(extensions: Sequence[Sequence[str]], collation: str, socket: str = "") -> None:
+    """`extensions`: the name and schema of each."""
+    with session(socket=socket) as server:
         create = "CREATE DATABASE {0} OWNER {0} ENCODING 'UTF8' TEMPLATE template0"
         locale = "" if collation == "C" else " LOCALE_PROVIDER icu ICU_LOCALE {1}"
         server.run(create + locale, INCOMING, collation)
-    with session(INCOMING) as incoming:
+    with session(INCOMING, socket) as incoming:
         for name, schema in extensions:
             if schema != "pg_catalog":
                 incoming.run("CREATE SCHEMA IF NOT EXISTS {} AUTHORIZATION {}", schema, INCOMING)
@@ -177,18 +225,46 @@ def prepare(extensions: Sequence[Sequence[str]], collation: str = "C") -> None:
             incoming.query(f'GRANT ALL ON {table} TO "{INCOMING}"')
 
 
-def adopt(owner: str) -> None:
-    """Gives the loaded database to the application's role, and collects the planner's statistics."""
+def adopt(owner: str, path: Sequence[str]) -> list[int]:
+    """Gives the loaded database to the application's role. Returns the numbers of tables and rows."""
     with session(INCOMING) as incoming:
         incoming.run("REASSIGN OWNED BY {} TO {}", INCOMING, owner)
         incoming.run("DROP OWNED BY {}", INCOMING)  # only its grants are left
         # Providers keep extensions in a schema such as heroku_ext, which their search_path has.
-        if schemas := sorted(
-            {schema for _, schema, _ in incoming.query(EXTENSIONS)} - {"public", "pg_catalog"}
-        ):
-            path = '"$user", public' + ", {}" * len(schemas)
-            incoming.run(f"ALTER DATABASE {{}} SET search_path = {path}", INCOMING, *schemas)
+        of_extensions = sorted({schema for _, schema, _ in incoming.query(EXTENSIONS)} - {"pg_catalog"})
+        schemas = list(dict.fromkeys([*(path or ["public"]), *of_extensions]))
+        # As the database's setting, it applies to every login, pool and standby, and later dumps have it.
+        incoming.run(
+            f"ALTER DATABASE {{}} SET search_path = {', '.join(['{}'] * len(schemas))}", INCOMING, *schemas
+        )
+        tables = incoming.query(TABLES)
+        rows = _count_rows(_login(incoming, owner), schemas, tables)
         incoming.run("ANALYZE")
+    return [len(tables), rows]
+
+
+def _count_rows(login: str, path: Sequence[str], tables: Sequence[Sequence[Any]]) -> int:
+    """Exits unless the application's login finds each table, with the rows that the load has written."""
+    by_name = {(schema, name): oid for oid, schema, name, *_ in tables}
+    total = 0
+    with session(INCOMING, role=login) as application:
+        for oid, schema, name, has_forced_policies, loaded in tables:
+            first = next((by_name[other, name] for other in path if (other, name) in by_name), None)
+            is_found = "SELECT pg_catalog.pg_table_is_visible(%s)"
+            if oid == first and not name.startswith("pg_") and not application.column(is_found, oid)[0]:
+                sys.exit(
+                    f"the role {login} does not find {schema}.{name}, because its search_path is "
+                    f"{application.column('SHOW search_path')[0]}. Run: ALTER ROLE {login} RESET search_path"
+                )
+            application.run("BEGIN")
+            if has_forced_policies:  # they may depend on settings that only the application makes
+                application.run("ALTER TABLE {}.{} NO FORCE ROW LEVEL SECURITY", schema, name)
+            ((rows,),) = application.run("SELECT pg_catalog.count(*) FROM ONLY {}.{}", schema, name)
+            application.run("ROLLBACK")
+            if rows < loaded:
+                sys.exit(f"the role {login} sees {rows} of the {loaded} rows of {schema}.{name}")
+            total += rows
+    return total
 
 
 def swap(database: str, gap: int) -> None:
@@ -219,27 +295,38 @@ def _rename(server: Session, database: str, name: str) -> Any:
 def clean() -> None:
     """Drops everything that a run creates beside the application's database."""
     with session() as server:
-        _set_login_rules(server, present=False)
+        set_login_rules(server, INCOMING)
         for database in (INCOMING, REPLACED):
             server.run("DROP DATABASE IF EXISTS {} WITH (FORCE)", database)
         server.run("DROP ROLE IF EXISTS {}", INCOMING)
 
 
-def _set_login_rules(server: Session, *, present: bool) -> None:
-    """Patroni writes both files again when it starts, so the rules never outlive a restart."""
-    for setting, rule in LOGIN_RULES.items():
+def set_login_rules(server: Session, database: str, *roles: str) -> None:
+    """Lets the user postgres, who is the superuser already, log in as these roles, instead of earlier ones.
+
+    A SET ROLE would not do: a dump contains functions that could undo it. Patroni writes both files again
+    when it starts, so the rules never outlive a restart.
+    """
+    user = pwd.getpwuid(os.geteuid()).pw_name
+    rules = {
+        "hba_file": [f'local "{database}" "{role}" peer map=bulkhead_copy {MARK}\n' for role in roles],
+        "ident_file": [f'bulkhead_copy {user} "{role}" {MARK}\n' for role in roles],
+    }
+    for setting, own in rules.items():
         file = Path(server.column("SELECT current_setting(%s)", setting)[0])
         lines = [line for line in file.read_text().splitlines(keepends=True) if MARK not in line]
-        replace(file, "".join([rule, *lines] if present else lines), 0o600)
+        replace(file, "".join([*own, *lines]), 0o600)
     server.run("SELECT pg_reload_conf()")
 
 
-def main(request: Mapping[str, Any]) -> None:
+def run_step(request: Mapping[str, Any], *steps: Callable[..., Any]) -> None:
     os.umask(0o077)
-    steps: dict[str, Any] = {
-        step.__name__: step for step in (free_bytes, _space, inspect, export, prepare, adopt, swap, clean)
-    }
+    step = next(step for step in steps if step.__name__ == request["step"])
     try:
-        print(json.dumps(steps[request["step"]](**request["arguments"])))
+        print(json.dumps(step(**request["arguments"])))
     except (psycopg2.Error, OSError) as error:
         sys.exit(" ".join(str(error).split()))
+
+
+def main(request: Mapping[str, Any]) -> None:
+    run_step(request, free_bytes, _space, inspect, export, prepare, adopt, swap, clean)

@@ -13,7 +13,7 @@ from tests.scenario import only_long
 pytestmark = only_long
 
 
-def test_one_table_is_restored_from_a_copy() -> None:
+def test_copy_has_a_dropped_table() -> None:
     leader = wait_until_healthy()
     host = next(name for name in MEMBERS if name != leader)
     sql(leader, "DROP TABLE IF EXISTS orders, kept")
@@ -23,10 +23,10 @@ def test_one_table_is_restored_from_a_copy() -> None:
     sql(leader, "DROP TABLE orders; CREATE TABLE kept AS SELECT 1")
     output = bulkhead("db.restore", "--to", before, "--into", host, "--yes")
     try:
-        (command,) = (line for line in output.splitlines() if "pg_dump" in line)
-        typed = command.replace("TABLE", "orders")
-        subprocess.run(typed, shell=True, check=True, timeout=60, cwd=project())  # noqa: S602 - as typed
-        assert sql(leader, "SELECT count(*) FROM orders") == "1000"
+        (command,) = (line for line in output.splitlines() if "psql" in line)
+        query = b"COPY (SELECT count(*) FROM orders) TO STDOUT"
+        rows = subprocess.check_output(command, shell=True, input=query, timeout=60, cwd=project())  # noqa: S602 - as typed
+        assert rows.strip() == b"1000"
         assert sql(leader, "SELECT count(*) FROM kept") == "1"
         listening = connections.run(MEMBERS[host], "ss -Hltn 'sport = :5432'").stdout
         assert len(listening.splitlines()) == 1, "only the live member accepts connections from outside"

@@ -11,7 +11,7 @@ from pathlib import Path
 import boto3
 import pytest
 
-from bulkhead.errors import FailedError, RolledBackError
+from bulkhead.errors import RolledBackError, SettingsError
 from tests import loopback
 from tests.lab_operator import STATE, bulkhead, container, healthy_status, run
 from tests.scenario import only_long
@@ -69,8 +69,7 @@ def test_dump_is_loaded(form, tmp_path):
         subprocess.run(["tar", "--extract", f"--directory={tmp_path}"], input=archive, check=True)
         last = max(path.glob("*.gz"))
         last.rename(tmp_path / "aside")
-        output = bulkhead("db.load", str(path), "--no-backup", "--yes", exit_code=FailedError.exit_code)
-        assert "is unchanged" in output
+        bulkhead("db.load", str(path), "--no-backup", "--yes", exit_code=SettingsError.exit_code)
         (tmp_path / "aside").rename(last)
     insert = "from entries.models import Row; print(Row.objects.create(number=-1).pk)"
     cache = "from django.core.cache import cache; print(cache.get_or_set('loaded', {!r}))"

@@ -166,7 +166,7 @@ def test_dump_with_foreign_owners_is_loaded(operator):
     command = ["podman", "exec", "--interactive", "--user=postgres", FIRST, "sh", "-ec", elsewhere]
     dump = subprocess.check_output(command, input=file.read_bytes())
     operator.run("bulkhead db.load README.md", code=SettingsError.exit_code)
-    file.write_bytes(dump[:-1000])
+    file.write_bytes(dump[:-1000] + bytes(5))  # its end looks complete, so only the load can fail
     output = operator.run("bulkhead db.load shop.dump --no-backup --yes", code=FailedError.exit_code)
     assert "is unchanged" in output
     file.write_bytes(dump)

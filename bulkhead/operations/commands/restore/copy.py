@@ -1,4 +1,4 @@
-"""`bulkhead db.restore --to TIME --into HOST`: a copy beside the live cluster, to recover a single table."""
+"""`bulkhead db.restore --to TIME --into HOST`: a copy beside the live cluster, to inspect earlier data."""
 
 from __future__ import annotations
 
@@ -33,12 +33,7 @@ def operate(
     operation: Operation, connections: Connections, host: str, *, to: str | None, remove: bool
 ) -> None:
     inventory = operation.inventory
-    names = [database.name for database in inventory.hosts("databases")]
-    if host not in names:
-        raise SettingsError(
-            f"{host} is not a database host, so it has neither PostgreSQL nor access to the backups.",
-            hint=f"Database hosts: {listed(names)}.",
-        )
+    require_database_host(inventory, host)
     if remove:
         with operation.locked(connections) as actions:
             _remove(operation, RealDatabases(inventory, connections, actions), host)
@@ -49,6 +44,15 @@ def operate(
             if not _start_copy(operation, RealDatabases(inventory, connections, actions), host, to):
                 return
     _follow(operation, RealDatabases(inventory, connections, Actions(connections, None)), host)
+
+
+def require_database_host(inventory: Inventory, host: str) -> None:
+    names = [database.name for database in inventory.hosts("databases")]
+    if host not in names:
+        raise SettingsError(
+            f"{host} is not a database host, so it has neither PostgreSQL nor access to the backups.",
+            hint=f"Database hosts: {listed(names)}.",
+        )
 
 
 def _remove(operation: Operation, databases: RealDatabases, host: str) -> None:
@@ -132,28 +136,12 @@ def _follow(operation: Operation, databases: RealDatabases, host: str) -> None:
             f"Stopped (Ctrl-C). {host} continues restoring the copy.",
             hint=f"Follow it: {_command(host)}\n  Delete it: {_command(host)} --remove",
         ) from None
-    for line in usage(operation.inventory, host, databases.leader()):
-        operation.say(line)
-
-
-def usage(inventory: Inventory, host: str, leader: str | None) -> list[str]:
-    """The commands that recover a table from the copy."""
-    database = inventory.application["name"]
+    inventory = operation.inventory
     on_copy = f"{ssh_command(inventory.host(host))} sudo -iu postgres"
-    on_primary = (
-        f"{ssh_command(inventory.host(leader))} sudo -iu postgres"
-        if leader
-        else "ssh PRIMARY sudo -iu postgres"
-    )
-    return [
-        f"The copy is running on {host}. Connect to it:",
-        f"  {on_copy} psql -h {SOCKET} {database}",
-        "Recover a table that the live database no longer has (replace TABLE):",
-        f"  {on_copy} pg_dump -h {SOCKET} -t TABLE {database}"
-        f" | {on_primary} psql -q1 -o /dev/null -v ON_ERROR_STOP=1 {database}",
-        "Delete the copy:",
-        f"  {_command(host)} --remove",
-    ]
+    operation.say(f"The copy is running on {host}. Connect to it:")
+    operation.say(f"  {on_copy} psql -h {SOCKET} {inventory.application['name']}")
+    operation.say("Delete the copy:")
+    operation.say(f"  {_command(host)} --remove")
 
 
 def _command(host: str) -> str:

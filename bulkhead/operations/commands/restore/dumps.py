@@ -10,32 +10,37 @@ import re
 import secrets
 import tarfile
 import zlib
-from collections.abc import Callable, Collection, Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import IO, cast
 
 from bulkhead.cluster.relay import End
 from bulkhead.errors import SettingsError
-from bulkhead.operations.commands.restore import plain_dump
+from bulkhead.operations.commands.restore import plain_dump, statements
 from bulkhead.operations.commands.restore.fill_hosts import TargetEnvironment
+from bulkhead.operations.commands.restore.plain_dump import Part
 
 MAGIC = b"PGDMP"
 CHUNK_BYTES = 2**16
-# Providers add these to every database. They have no data of the application.
-PROVIDERS_EXTENSIONS = ("plpgsql", "pg_stat_statements")
-_EXTENSION = re.compile(r'^CREATE EXTENSION IF NOT EXISTS "?(.+?)"? WITH SCHEMA "?(.+?)"?;$', re.MULTILINE)
-_ENTRY = re.compile(r"^(\d+); \d+ \d+ (.*)", re.MULTILINE)
-# Only a superuser could restore these.
-_PRIVILEGED = ("EVENT TRIGGER ", "COMMENT - EVENT TRIGGER ", "COMMENT - EXTENSION ")
+# An entry of `pg_restore --list --verbose`, and those that it depends on.
+_ENTRY = re.compile(r"^(\d+); \d+ \d+ (.*)(?:\n;\tdepends on: (.*))?", re.MULTILINE)
+_DATA = ("TABLE DATA ", "SEQUENCE SET ")
+# With the database's settings, and the id of each entry.
+_SCHEMA = "--create --verbose --section=pre-data --section=post-data --file=-"
+# The last block of data ends with a length of 0, and a tar archive with zeros. pg_restore ignores later text.
+_ARCHIVE_END = re.compile(rb"\0{5}[\t\r\n -~]*\Z")
 _TOC = "toc.dat"
 _GZIP = b"\x1f\x8b"
 _VERSION = re.compile(r"Dumped (?:from database|by pg_dump) version:? (\d+)")
 _DUMP_AGAIN = "Create one with: pg_dump --format=custom --file=FILE"
+_COPY_AGAIN = "Create or copy the dump again."
 _UNPACK = "Unpack it first."
 # By the start of the file.
 _OTHERS = {
+    rb"\xef\xbb\xbfPGDMP": ("damaged: it was saved as text, as PowerShell's Out-File does", _DUMP_AGAIN),
+    rb"(?s)(?!.{257}ustar).+PGDMP\x01": ("damaged: line 1 is not part of the dump", plain_dump.OTHER_OUTPUT),
     rb"SQLite format 3": ("an SQLite database", "See docs/move.md, From SQLite."),
     rb"(?s).{0,200}-- (MySQL|MariaDB) dump": (
         "a dump of MySQL",
@@ -51,7 +56,7 @@ _OTHERS = {
 @dataclass(frozen=True)
 class Contents:
     tables: int  # with data
-    extensions: dict[str, str]  # with their schemas
+    definitions: Sequence[Part]  # its statements, in their form without rows
     version: int  # of the server or of pg_dump, whichever is newer
     listing: str = ""  # of pg_restore
 
@@ -68,20 +73,30 @@ class Archive:
     def verify(self) -> None:
         """Raises SettingsError for damage that shows without PostgreSQL."""
         with _opened(self.path) as file:
-            while isinstance(file, gzip.GzipFile) and file.read(2**20):
-                pass
+            start = end = file.read(CHUNK_BYTES)
+            if not isinstance(file, gzip.GzipFile):
+                file.seek(max(len(start), self.size - CHUNK_BYTES))
+            while chunk := file.read(2**20):
+                end = (end + chunk)[-CHUNK_BYTES:]
+        if 0 < start.count(b"\n") == start.count(b"\r\n"):
+            message = f"{self.path} is damaged: each LF in it was turned into CRLF."
+            raise SettingsError(message, hint=plain_dump.OTHER_OUTPUT)
+        if not _ARCHIVE_END.search(end[-4096:]):
+            raise SettingsError(f"{self.path} is cut off.", hint=_COPY_AGAIN)
 
     def inspect(self, target: TargetEnvironment) -> Contents:
-        listing, schema = (self._read(target, options) for options in ("--list", "--schema-only --file=-"))
-        return Contents(listing.count(" TABLE DATA "), _extensions_in(schema), _version(listing), listing)
+        listing = self._read(target, "--list --verbose").decode(errors="replace")
+        parts = plain_dump.parts(io.BytesIO(self._read(target, _SCHEMA)), f"The schema in {self.path}")
+        tables = sum(entry.startswith(_DATA[0]) for _, entry, _ in _ENTRY.findall(listing))
+        return Contents(tables, _definitions(parts), _version(listing), listing)
 
-    def _read(self, target: TargetEnvironment, options: str) -> str:
+    def _read(self, target: TargetEnvironment, options: str) -> bytes:
         with _opened(self.path) as file:
             return target.read_dump(file, options)
 
-    def reader(self, target: TargetEnvironment, contents: Contents, schemas: Collection[str]) -> End:
-        """The command that loads what `run` writes. `schemas`: those that exist already."""
-        return target.load_entries(restorable(contents.listing, schemas))
+    def reader(self, target: TargetEnvironment, contents: Contents, omitted: Collection[bytes]) -> End:
+        """The command that loads what `run` writes, except for the `omitted` definitions and their data."""
+        return target.load_entries(_restorable(contents, omitted))
 
     def run(self, receive: Callable[[bytes], object], _input: str | IO[bytes]) -> None:
         """As the writer of a relay."""
@@ -92,21 +107,17 @@ class Archive:
 
 class _Plain(Archive):
     _contents: Contents
-    _schemas: Collection[str] = ()
+    _omitted: Collection[bytes] = ()
 
     def verify(self) -> None:
-        tables, extensions = set(), []
-        for statement in (part.text for part in self._parts() if part.is_statement):
-            if table := re.match(rb"(?:COPY|INSERT INTO) (\S+)", statement):
-                tables.add(table[1])
-            elif statement.startswith(b"CREATE EXTENSION "):
-                extensions.append(statement.decode(errors="replace").strip())
+        definitions = _definitions(self._parts())
+        tables = {part.text for part in definitions if part.text.startswith(b"TABLE ")}
         with _opened(self.path) as file:
             version = _version(file.read(4096).decode(errors="replace"))
             self.expansion = self.expansion if isinstance(file, gzip.GzipFile) else 2
-        self._contents = Contents(len(tables), _extensions_in("\n".join(extensions)), version)
+        self._contents = Contents(len(tables), definitions, version)
 
-    def _parts(self) -> Iterator[plain_dump.Part]:
+    def _parts(self) -> Iterator[Part]:
         with _opened(self.path) as file:
             if file.read(len(codecs.BOM_UTF8)) != codecs.BOM_UTF8:
                 file.seek(0)
@@ -115,15 +126,20 @@ class _Plain(Archive):
     def inspect(self, target: TargetEnvironment) -> Contents:  # noqa: ARG002 - no host is needed
         return self._contents
 
-    def reader(self, target: TargetEnvironment, contents: Contents, schemas: Collection[str]) -> End:  # noqa: ARG002
-        self._schemas = ("public", *schemas)
+    def reader(self, target: TargetEnvironment, contents: Contents, omitted: Collection[bytes]) -> End:  # noqa: ARG002
+        self._omitted = omitted
         return target.load_sql()
 
     def run(self, receive: Callable[[bytes], object], _input: str | IO[bytes]) -> None:
         # The dump cannot know this key, so it cannot leave psql's restricted mode.
         chunk = bytearray(f"\\restrict {secrets.token_hex(32)}\n".encode())
-        for text in plain_dump.loadable(self._parts(), self._schemas, PROVIDERS_EXTENSIONS):
-            chunk += text
+        is_kept = False
+        for part in self._parts():
+            if part.is_statement:
+                is_ignored = statements.IGNORED.match(part.text)
+                is_kept = not is_ignored and statements.without_rows(part.text) not in self._omitted
+            if is_kept:
+                chunk += part.text
             if len(chunk) >= CHUNK_BYTES:
                 receive(bytes(chunk))
                 chunk.clear()
@@ -140,18 +156,27 @@ class _Directory(Archive):
 
     def verify(self) -> None:
         for file in self._files:
-            with _opened(file):
-                pass
+            with _opened(file) as stream:
+                while isinstance(stream, gzip.GzipFile) and stream.read(2**20):
+                    pass
 
-    def _read(self, target: TargetEnvironment, options: str) -> str:
+    def inspect(self, target: TargetEnvironment) -> Contents:
+        contents = super().inspect(target)
+        present = {file.name.partition(".")[0] for file in self._files}
+        for id, entry, _ in _ENTRY.findall(contents.listing):
+            if entry.startswith(_DATA[0]) and id not in present:
+                raise SettingsError(f"{self.path} lacks the file {id}.dat ({entry}).", hint=_COPY_AGAIN)
+        return contents
+
+    def _read(self, target: TargetEnvironment, options: str) -> bytes:
         archive = io.BytesIO()
         with tarfile.open(fileobj=archive, mode="w", dereference=True) as tar:
             tar.add(self.path / _TOC, _TOC)
         archive.seek(0)
         return target.read_dump(archive, options, is_directory=True)
 
-    def reader(self, target: TargetEnvironment, contents: Contents, schemas: Collection[str]) -> End:
-        self._entries = "".join(f"{id}\n" for id in restorable(contents.listing, schemas)).encode()
+    def reader(self, target: TargetEnvironment, contents: Contents, omitted: Collection[bytes]) -> End:
+        self._entries = "".join(f"{id}\n" for id in _restorable(contents, omitted)).encode()
         return target.load_directory()
 
     def run(self, receive: Callable[[bytes], object], _input: str | IO[bytes]) -> None:
@@ -207,18 +232,21 @@ def _version(header: str) -> int:
     return max(map(int, _VERSION.findall(header)), default=0)
 
 
-def _extensions_in(schema_sql: str) -> dict[str, str]:
-    """The schema of each extension that the application may need."""
-    return {
-        name: schema for name, schema in _EXTENSION.findall(schema_sql) if name not in PROVIDERS_EXTENSIONS
-    }
+def _definitions(parts: Iterable[Part]) -> list[Part]:
+    definitions: list[Part] = []
+    for part in parts:
+        if part.is_statement and not statements.IGNORED.match(part.text):
+            text = statements.without_rows(part.text)
+            if text and (part.entry or not definitions or text != definitions[-1].text):  # as with --inserts
+                definitions.append(replace(part, text=text))
+    return definitions
 
 
-def restorable(contents: str, existing_schemas: Collection[str]) -> list[str]:
-    """The ids of the entries in `pg_restore --list` that a role without privileges must restore."""
-    omitted = (
-        *_PRIVILEGED,
-        *(f"EXTENSION - {name} " for name in PROVIDERS_EXTENSIONS),
-        *(f"SCHEMA - {name} " for name in ("public", *existing_schemas)),
-    )
-    return [number for number, entry in _ENTRY.findall(contents) if not entry.startswith(omitted)]
+def _restorable(contents: Contents, omitted: Collection[bytes]) -> list[str]:
+    """The ids of the archive's entries to restore."""
+    excluded = {part.entry for part in contents.definitions if part.text in omitted}
+    return [
+        id
+        for id, entry, needs in _ENTRY.findall(contents.listing)
+        if id not in excluded and not (entry.startswith(_DATA) and excluded.intersection(needs.split()))
+    ]

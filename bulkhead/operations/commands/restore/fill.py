@@ -22,7 +22,7 @@ from bulkhead.operations.commands.restore.fill_hosts import (
     SourceEnvironment,
     TargetEnvironment,
 )
-from bulkhead.operations.commands.restore.replacement import Replacement
+from bulkhead.operations.commands.restore.replacement import Replacement, watch
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers.access import require_login
 from bulkhead.status.units import byte_count
@@ -136,12 +136,12 @@ def require_no_replication(old: Database, environment: str, command_line: Comman
         )
 
 
-def require_loadable(new: Database, old: Database, target: TargetEnvironment) -> None:
+def require_loadable(new: Database, old: Database, target: TargetEnvironment, otherwise: str = "") -> None:
     """The target's inventory decides which extensions a superuser creates; the dump does not."""
     if missing := [name for name in new.extensions if name not in (*old.privileged, *old.trusted)]:
         raise RefusedError(
             f"The data needs extensions that {target.name} does not have: {listed(missing)}.",
-            hint="Add them to application.extensions, then run: bulkhead converge databases",
+            hint=f"Add them to application.extensions, then run: bulkhead converge databases{otherwise}",
         )
     target.require_space(new.bytes)
 
@@ -241,9 +241,9 @@ class Fill(Replacement):
         if collation != new.collation:
             steps.note(f"the collation stays {collation}; the backup has {new.collation}")
         target.prepare(extensions, collation)
-        sent = relay(source.dump(plan), target.load(), self._progress())
+        sent = relay(source.dump(plan), target.load(), watch(target, steps))
         steps.note(f"loaded a compressed dump of {byte_count(sent)}")
-        target.adopt()
+        target.adopt(new.search_path, steps.note)
         self._record("loaded", bytes=sent)
 
         steps.step(f"delete the temporary copy in {source.place}", host=plan.host)

@@ -5,10 +5,9 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from pathlib import Path
 from secrets import token_hex
 from typing import IO, Any
 
@@ -20,7 +19,7 @@ from bulkhead.cluster.relay import LIMIT_SECONDS, End
 from bulkhead.config.description.background import needs_workers
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
-from bulkhead.errors import Error, FailedError, HostError, RefusedError
+from bulkhead.errors import Error, FailedError, HostError, RefusedError, UnreachableError
 from bulkhead.node.databases import sequences
 from bulkhead.operations.commands.restore import copy
 from bulkhead.operations.skeleton.facade import Remote
@@ -34,8 +33,10 @@ from bulkhead.operations.tiers.databases.restore.source import Backup
 from bulkhead.operations.tiers.workers.cluster import WorkerCluster, require_node
 from bulkhead.status.units import byte_count
 from bulkhead.terminal import streams
+from bulkhead.terminal.text import plural
 
 PROBE = Probe("database_copy", AS_POSTGRES)
+TRIAL = Probe("dump_trial", AS_POSTGRES)
 STEP_SECONDS = 600.0
 INCOMING = "bulkhead.copy"  # as in node/probes/database_copy.py
 # pg_dump has no roles. The schema bulkhead_import belongs to a running import.
@@ -68,6 +69,7 @@ class Database:
     replication: Sequence[str]  # subscriptions and logical slots
     migrations: Sequence[str]
     collation: str = "C"  # or an ICU language tag
+    search_path: Sequence[str] = ()  # of the application
 
 
 @dataclass(frozen=True)
@@ -81,15 +83,22 @@ class CopyPlan:
     members: Mapping[str, DatabaseHost]
 
 
-def _step(actions: Actions, host: Host, step: str, seconds: float = STEP_SECONDS, **arguments: Any) -> Any:
+def _step(
+    actions: Actions,
+    host: Host,
+    step: str,
+    probe: Probe = PROBE,
+    seconds: float = STEP_SECONDS,
+    **arguments: Any,
+) -> Any:
     request = {"step": step, "arguments": arguments}
-    result = PROBE.run(actions, host, secrets=request, seconds=seconds, check=False)
+    result = probe.run(actions, host, secrets=request, seconds=seconds, check=False)
     if result.code:
         raise HostError(host.name, f"step `{step}` failed: {last_line(result.stderr).rstrip('.')}.")
     return json.loads(result.stdout)
 
 
-def _as_postgres(command: str) -> str:
+def as_postgres(command: str) -> str:
     return f"cd / && sudo -n -- runuser -u postgres -- {command}"
 
 
@@ -141,7 +150,7 @@ class SourceEnvironment(Remote):
             error.hint = streams.typed_again(error.hint, self._environment)
             raise
 
-    def plan(self, to: str | None) -> CopyPlan:
+    def plan(self, to: str | None, host: str | None = None) -> CopyPlan:
         moment = None if to is None else parse(to, datetime.now(UTC).astimezone())
         with self._named_in_errors():
             members = self._databases.inspect()
@@ -151,14 +160,17 @@ class SourceEnvironment(Remote):
                     hint="Add --to with an archived time. See the backups: bulkhead status",
                 )
             moment = moment or moment_of(int(min(member.now for member in members.values())))
-            member = choose_host(members, [name for name in members if self._copy_id(name)])
+            if host is not None and host not in members:
+                raise RefusedError(f"{host} cannot be reached.", hint="Choose another host, or omit --into.")
+            candidates = members if host is None else {host: members[host]}
+            member = choose_host(candidates, [name for name in candidates if self._copy_id(name)])
             source = copy.choose_backup(self._databases, moment, members, member.host)
         return CopyPlan(member.host, moment, source.backup, copy.order_for(moment, source), members)
 
     def inspect_live(self, plan: CopyPlan) -> Database:
         primary = copy.primary_of(plan.members)
         assert primary is not None  # a plan without a target time needs one
-        return Database(**self._step(primary.host, "inspect"))
+        return Database(**self.step(primary.host, "inspect"))
 
     def start(self, plan: CopyPlan, command: str) -> None:
         """`command` names the operation in this environment's lock and ledger."""
@@ -178,15 +190,18 @@ class SourceEnvironment(Remote):
     def wait_for_copy(self, plan: CopyPlan, note: Callable[[str], None]) -> Database:
         with self._named_in_errors():
             self._databases.follow(plan.host, copy.COPY, plan.order.id, note)
-        return Database(**self._step(plan.host, "inspect", socket=copy.SOCKET))
+        return Database(**self.step(plan.host, "inspect", socket=copy.SOCKET))
 
     def export(self, plan: CopyPlan, privileged: Sequence[str]) -> list[str]:
         """Prepares the copy for the dump, and returns the objects that are left out."""
-        return list(self._step(plan.host, "export", socket=copy.SOCKET, privileged=list(privileged)))
+        return list(self.step(plan.host, "export", socket=copy.SOCKET, privileged=list(privileged)))
 
     def dump(self, plan: CopyPlan) -> End:
-        command = _as_postgres(f"{DUMP} --host={copy.SOCKET} {shlex.quote(self._database)}")
-        return End(self._inventory.host(plan.host), command, f"pg_dump in {self.name}")
+        command = as_postgres(f"{DUMP} --host={copy.SOCKET} {shlex.quote(self._database)}")
+        return End(self.host(plan), command, f"pg_dump in {self.name}")
+
+    def host(self, plan: CopyPlan) -> Host:
+        return self._inventory.host(plan.host)
 
     def remove(self, plan: CopyPlan) -> None:
         """Deletes the copy, unless it is somebody else's. One that has only just started has no id yet."""
@@ -200,29 +215,70 @@ class SourceEnvironment(Remote):
     def _copy_id(self, host: str) -> str:
         return str((self._databases.state(host, copy.COPY)["wish"] or {}).get("id", ""))
 
-    def _step(self, host: str, step: str, **arguments: Any) -> Any:
+    def step(self, host: str, step: str, probe: Probe = PROBE, **arguments: Any) -> Any:
         with self._named_in_errors():
             return _step(
-                self._actions, self._inventory.host(host), step, database=self._database, **arguments
+                self._actions, self._inventory.host(host), step, probe, database=self._database, **arguments
             )
 
 
-class TargetEnvironment(Remote):
-    """Raises RefusedError unless PostgreSQL has a primary and every worker host can be drained."""
+class LiveDatabase(Remote):
+    """The application's database. Raises RefusedError unless PostgreSQL has a primary."""
+
+    def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
+        super().__init__(inventory, connections, actions)
+        self.command_line = inventory.command_line
+        self.name = inventory.application_name if inventory.has_several else inventory.environment_name
+        self.place = inventory.environment_name
+        self.database = str(inventory.application["name"])  # also the name of its owner
+        self._members = list(inventory.hosts("databases"))
+        self.find_primary()
+
+    def find_primary(self) -> None:
+        primary = RealDatabases(self._inventory, self._connections, self._actions).leader()
+        if primary is None:
+            raise RefusedError(f"PostgreSQL of {self.place} has no primary.", hint="See why: bulkhead status")
+        self.primary = self._inventory.host(primary)
+
+    def step(self, step: str, probe: Probe = PROBE, seconds: float = STEP_SECONDS, **arguments: Any) -> Any:
+        return _step(self._actions, self.primary, step, probe, seconds, **arguments)
+
+    def inspect(self, database: str = "") -> Database:
+        return Database(**self.step("inspect", database=database or self.database))
+
+    def require_space(self, size_bytes: int) -> None:
+        """Every member stores both databases until the swap. One that is down catches up later."""
+        reports = self._connections.map_hosts(
+            self._members, lambda host: _step(self._actions, host, "_space")
+        )
+        # A load repeats this check, and each attempt to reach a dead host would stall it.
+        down = [host for host, report in reports.items() if isinstance(report, UnreachableError)]
+        self._members = [host for host in self._members if host.name not in down]
+        for host, report in reports.items():
+            if isinstance(report, Error):
+                continue
+            free_bytes, spare_bytes = report[0], max(report[1], SPARE_BYTES)
+            if free_bytes < size_bytes + spare_bytes:
+                needed = f"the new data needs {byte_count(size_bytes)}, " if size_bytes else ""
+                raise RefusedError(
+                    f"{host} of {self.name} has too little disk space: {needed}{byte_count(free_bytes)} are "
+                    f"free, and {byte_count(spare_bytes)} must stay free.",
+                    hint="Free space there, or enlarge the disk.",
+                )
+
+    def require_lock(self) -> None:
+        if self._actions.lock:
+            self._actions.lock.require()
+
+
+class TargetEnvironment(LiveDatabase):
+    """Raises RefusedError unless every worker host can be drained."""
 
     def __init__(
         self, inventory: Inventory, connections: Connections, actions: Actions, *, own_data: bool = False
     ) -> None:
         """`own_data`: the workers may run on the new data, so unreachable ones are left out."""
         super().__init__(inventory, connections, actions)
-        self.command_line = inventory.command_line
-        self.name = inventory.application_name if inventory.has_several else inventory.environment_name
-        self.place = inventory.environment_name
-        self.database = str(inventory.application["name"])  # also the name of its owner
-        primary = RealDatabases(inventory, connections, actions).leader()
-        if primary is None:
-            raise RefusedError(f"PostgreSQL of {self.place} has no primary.", hint="See why: bulkhead status")
-        self.primary = inventory.host(primary)
         self.workers = inventory.hosts("workers") if needs_workers(inventory.application) else []
         self.swapped_at = 0
         self._gap = sequences.GAP if own_data else 0  # other data has no IDs that were handed out here
@@ -237,9 +293,6 @@ class TargetEnvironment(Remote):
                 if release and release.drained is None:
                     self._in_service.append(host)
 
-    def inspect(self, database: str = "") -> Database:
-        return Database(**_step(self._actions, self.primary, "inspect", database=database or self.database))
-
     def now(self) -> int:
         """By the primary's clock, which a point-in-time recovery goes by."""
         return int(self._connections.run(self.primary, "date +%s").stdout)
@@ -251,61 +304,51 @@ class TargetEnvironment(Remote):
     def archive(self) -> None:
         RealDatabases(self._inventory, self._connections, self._actions).archive_present(self.primary.name)
 
-    def read_dump(self, file: Path | IO[bytes], options: str, *, is_directory: bool = False) -> str:
+    def read_dump(self, file: IO[bytes], options: str, *, is_directory: bool = False) -> bytes:
         """The output of a pg_restore that needs only the start of the file, and no database."""
         output = bytearray()
-        command = _from_directory(options) if is_directory else _as_postgres(f"pg_restore {options}")
-        with file.open("rb") if isinstance(file, Path) else nullcontext(file) as stream:
-            End(self.primary, command, "pg_restore").run(output.extend, stream)
-        return output.decode(errors="replace")
+        command = _from_directory(options) if is_directory else as_postgres(f"pg_restore {options}")
+        End(self.primary, command, "pg_restore").run(output.extend, file)
+        return bytes(output)
 
-    def require_space(self, size_bytes: int) -> None:
-        """Every member stores both databases until the swap. One that is down catches up later."""
-        reports = self._connections.map_hosts(
-            self._inventory.hosts("databases"), lambda host: _step(self._actions, host, "_space")
+    def try_schema(self, statements: Sequence[bytes], extensions: Mapping[str, str], collation: str) -> Any:
+        """The report of node/probes/dump_trial.py. The live server is only read."""
+        return self.step(
+            "try_schema",
+            TRIAL,
+            LIMIT_SECONDS,
+            owner=self.database,
+            statements=[statement.decode("latin-1") for statement in statements],
+            extensions=list(extensions.items()),
+            collation=collation,
         )
-        for host, report in reports.items():
-            if isinstance(report, Error):
-                continue
-            free_bytes, spare_bytes = report[0], max(report[1], SPARE_BYTES)
-            if free_bytes < size_bytes + spare_bytes:
-                needed = f"the new database needs {byte_count(size_bytes)}, " if size_bytes else ""
-                raise RefusedError(
-                    f"{host} of {self.name} has too little disk space: {needed}{byte_count(free_bytes)} are "
-                    f"free, and {byte_count(spare_bytes)} must stay free.",
-                    hint="Free space there, or enlarge the disk.",
-                )
 
     def prepare(self, extensions: Mapping[str, str], collation: str = "C") -> None:
-        _step(
-            self._actions, self.primary, "prepare", extensions=list(extensions.items()), collation=collation
-        )
+        self.step("prepare", owner=self.database, extensions=list(extensions.items()), collation=collation)
 
     def load(self) -> End:
-        return End(self.primary, _as_postgres(LOAD), f"pg_restore in {self.name}")
+        return End(self.primary, as_postgres(LOAD), f"pg_restore in {self.name}")
 
     def load_entries(self, ids: Sequence[str]) -> End:
         """For a dump from elsewhere. pg_restore need not read it to its end."""
         write = f"runuser -u postgres -- tee {ENTRIES}"
         self._actions.run(self.primary, write, input="\n".join(ids) + "\n", timeout_seconds=STEP_SECONDS)
-        command = _as_postgres(f"{LOAD} {FOREIGN} --use-list={ENTRIES} && cat >/dev/null")
+        command = as_postgres(f"{LOAD} {FOREIGN} --use-list={ENTRIES} && cat >/dev/null")
         return End(self.primary, command, "pg_restore")
 
     def load_sql(self) -> End:
-        return End(self.primary, _as_postgres(_PSQL), "psql")
+        return End(self.primary, as_postgres(_PSQL), "psql")
 
     def load_directory(self) -> End:
         """Its input is a tar archive of the directory, with a file `entries` for --use-list."""
         options = f"--no-owner --no-tablespaces {FOREIGN} --use-list=entries --file=-"
-        script = f"{_from_directory(f'{options} --restrict-key={token_hex(32)}')} | ({_as_postgres(_PSQL)})"
+        script = f"{_from_directory(f'{options} --restrict-key={token_hex(32)}')} | ({as_postgres(_PSQL)})"
         return End(self.primary, f"bash -o pipefail -c {shlex.quote(script)}", "pg_restore")
 
-    def require_lock(self) -> None:
-        if self._actions.lock:
-            self._actions.lock.require()
-
-    def adopt(self) -> None:
-        _step(self._actions, self.primary, "adopt", LIMIT_SECONDS, owner=self.database)
+    def adopt(self, search_path: Sequence[str], note: Callable[[str], None]) -> None:
+        """Raises HostError unless the application's login then sees every table and row."""
+        tables, rows = self.step("adopt", seconds=LIMIT_SECONDS, owner=self.database, path=list(search_path))
+        note(f"the application's role sees {plural(tables, 'table')} with {plural(rows, 'row')}")
 
     def drain(self, record: ledger.Record) -> None:
         """Returns when no worker, scheduler, process or timer runs."""
@@ -322,7 +365,7 @@ class TargetEnvironment(Remote):
 
     def swap(self) -> None:
         self.swapped_at = self.now()
-        _step(self._actions, self.primary, "swap", database=self.database, gap=self._gap)
+        self.step("swap", database=self.database, gap=self._gap)
 
     def clear_cache(self) -> None:
         if self._inventory.hosts("caches"):
@@ -340,4 +383,4 @@ class TargetEnvironment(Remote):
         return RealDatabases(self._inventory, self._connections, self._actions).log_in()
 
     def clean(self) -> None:
-        _step(self._actions, self.primary, "clean")
+        self.step("clean")

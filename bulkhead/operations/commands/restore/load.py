@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -11,10 +12,11 @@ from pathlib import Path
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.relay import End, Writer, relay
+from bulkhead.config.problem import listed
 from bulkhead.errors import FailedError, HostError, RefusedError
-from bulkhead.operations.commands.restore import dumps, fill
+from bulkhead.operations.commands.restore import dumps, fill, search_path, statements, trial
 from bulkhead.operations.commands.restore.fill_hosts import INCOMING, Database, TargetEnvironment
-from bulkhead.operations.commands.restore.replacement import Replacement
+from bulkhead.operations.commands.restore.replacement import Replacement, watch
 from bulkhead.operations.skeleton.moment import moment_of
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers.access import maintenance_mode
@@ -26,59 +28,88 @@ _NEWER = (
     f"The cluster runs PostgreSQL {_VERSION}. Create the dump with `pg_dump --format=plain`, and remove what "
     "that version does not know."
 )
+_EXCLUDE = (
+    "\n  If only the old provider has one, dump again with: pg_dump --exclude-extension=NAME (17 or later)"
+)
 
 
 @dataclass(frozen=True)
 class LoadPlan:
     file: Writer
-    entries: list[str]
+    reader: Callable[[], End]
     extensions: dict[str, str]  # those that the superuser creates, with their schemas
-    backup: bool
-    collation: str = "C"
-    reader: Callable[[], End] | None = None  # instead of a pg_restore of the entries
+    collation: str
+    search_path: Sequence[str]
+    contents: dumps.Contents
+    outcome: trial.Trial
 
 
-def operate(operation: Operation, connections: Connections, path: Path, *, backup: bool) -> None:
+def plan_for(
+    dump: dumps.Archive, target: TargetEnvironment, old: Database, collation: str, schemas: Sequence[str] = ()
+) -> LoadPlan:
+    """`schemas`: the search path that the operator has named. Raises RefusedError if the dump cannot load."""
+    contents = _inspect(dump, target)
+    texts = [part.text for part in contents.definitions]
+    if not contents.tables:
+        raise RefusedError(f"{dump.path} has no table data.", hint="Dump the whole database, with its rows.")
+    if not any(created.kind == "table" for created in map(statements.created, texts) if created):
+        raise RefusedError(
+            f"{dump.path} has rows, but does not create their tables.", hint="Dump again without --data-only."
+        )
+    needed = trial.needed_extensions(statements.extensions(texts), old)
+    expected = replace(old, bytes=dump.size * dump.expansion, extensions=needed)
+    fill.require_loadable(expected, old, target, _EXCLUDE)
+    extensions = fill.privileged_extensions(expected, old)
+    with _explaining_version(contents):
+        outcome = trial.run(contents.definitions, target, extensions, collation)
+    path = search_path.choose(outcome.tables, contents.definitions, schemas)
+    reader = partial(dump.reader, target, contents, outcome.omitted)
+    return LoadPlan(dump, reader, extensions, collation, path, contents, outcome)
+
+
+def plan_lines(plan: LoadPlan, old: Database) -> list[str]:
+    lines = []
+    if plan.collation != old.collation:
+        lines.append(f"  collation   changes from {old.collation} to {plan.collation}")
+    if list(plan.search_path) != ["public"]:
+        lines.append(f"  search_path {', '.join(plan.search_path)}")
+    if others := [name for name, own in plan.outcome.tables.items() if own and name not in plan.search_path]:
+        lines.append(f"  not in path {listed(others)}: queries must name the schema; see --search-path")
+    lines += [f"  leaves out  {name}" for name in plan.outcome.left_out]
+    if (version := plan.contents.version) > _VERSION:
+        lines.append(f"  WARNING     it is from PostgreSQL {version}, and may not load in {_VERSION}")
+    return lines
+
+
+def operate(
+    operation: Operation, connections: Connections, path: Path, *, backup: bool, schemas: Sequence[str] = ()
+) -> None:
     dump = dumps.of_path(path)
     with operation.locked(connections) as actions:
         target = TargetEnvironment(operation.inventory, connections, actions)
         old = target.inspect()
         fill.require_no_replication(old, target.name, target.command_line)
-        contents = _inspect(dump, target)
-        if not (tables := contents.tables):
-            raise RefusedError(f"{path} has no table data.", hint="Dump the whole database, with its rows.")
-        expected = replace(old, bytes=dump.size * dump.expansion, extensions=contents.extensions)
-        fill.require_loadable(expected, old, target)
-        extensions = fill.privileged_extensions(expected, old)
         collation = operation.inventory.application.get("collation") or old.collation
-        reader = partial(dump.reader, target, contents, extensions.values())
-        plan = LoadPlan(dump, [], extensions, backup, collation, reader)
+        plan = plan_for(dump, target, old, collation, schemas)
+        tables = plan.contents.tables
         workers = [host.name for host in target.workers]
         operation.say(f"Replace the database of {target.name} with {path} ({plural(tables, 'table')})")
         operation.say(f"  backup      {'first, of the current data' if backup else 'none'}")
         operation.say(f"  DELETES     database {target.database} ({byte_count(old.bytes)}), after the load")
-        if collation != old.collation:
-            operation.say(f"  collation   changes from {old.collation} to {collation}")
-        if contents.version > _VERSION:
-            operation.say(
-                f"  WARNING     it is from PostgreSQL {contents.version}, and may not load in {_VERSION}"
-            )
+        for line in plan_lines(plan, old):
+            operation.say(line)
         operation.say("  DOWNTIME    users get the maintenance page until the load has finished")
         if workers:
             operation.say(f"  stops       workers, schedulers and timers on {', '.join(workers)}")
         if not operation.confirm(f"Delete the data of {target.name}?", answer=target.name):
             return
-        with operation.record(file=path.name, bytes=dump.size) as record:
-            try:
-                # Otherwise the swap would discard writes that were acknowledged during the load.
-                with maintenance_mode(operation.inventory, connections, actions):
-                    new = Load(target, record, plan).run(old)
-            except FailedError as error:
-                if contents.version > _VERSION:
-                    error.hint = (
-                        f"The dump is from PostgreSQL {contents.version}. {_NEWER}\n  {error.hint}".strip()
-                    )
-                raise
+        with (
+            operation.record(file=path.name, bytes=dump.size) as record,
+            _explaining_version(plan.contents),
+            # Otherwise the swap would discard writes that were acknowledged during the load.
+            maintenance_mode(operation.inventory, connections, actions),
+        ):
+            new = Load(target, record, plan, backup=backup).run(old)
     operation.say(f"{target.name} has the data of {path}.")
     migrate = operation.inventory.application.get("migrate") or ()
     for line in (
@@ -87,6 +118,16 @@ def operate(operation: Operation, connections: Connections, path: Path, *, backu
     ):
         operation.say(line)
     target.require_cleared_cache()
+
+
+@contextmanager
+def _explaining_version(contents: dumps.Contents) -> Iterator[None]:
+    try:
+        yield
+    except (FailedError, RefusedError) as error:
+        if contents.version > _VERSION:
+            error.hint = f"The dump is from PostgreSQL {contents.version}. {_NEWER}\n  {error.hint}".strip()
+        raise
 
 
 def _inspect(dump: dumps.Archive, target: TargetEnvironment) -> dumps.Contents:
@@ -100,22 +141,22 @@ def _inspect(dump: dumps.Archive, target: TargetEnvironment) -> dumps.Contents:
 
 
 class Load(Replacement):
-    def __init__(self, target: TargetEnvironment, record: ledger.Record, plan: LoadPlan) -> None:
-        super().__init__(target, record, load_steps=1 + plan.backup, undoable=plan.backup)
-        self._plan = plan
+    def __init__(
+        self, target: TargetEnvironment, record: ledger.Record, plan: LoadPlan, *, backup: bool
+    ) -> None:
+        super().__init__(target, record, load_steps=1 + backup, undoable=backup)
+        self._plan, self._backs_up = plan, backup
 
     def _load(self, _old: Database) -> Database:
         target, plan = self._target, self._plan
-        if plan.backup:
+        if self._backs_up:
             self._back_up()
         self._steps.step("load the dump into a new database", host=target.primary.name)
         target.prepare(plan.extensions, plan.collation)
-        relay(
-            plan.file, plan.reader() if plan.reader else target.load_entries(plan.entries), self._progress()
-        )
-        target.adopt()
+        relay(plan.file, plan.reader(), watch(target, self._steps))
+        target.adopt(plan.search_path, self._steps.note)
         self._record("loaded")
-        if plan.backup:
+        if self._backs_up:
             undo = target.command_line("db.restore", "--to", f"'{moment_of(target.now()).typed}'")
             self._steps.note(f"to undo the swap: {undo}")
         return target.inspect(INCOMING)

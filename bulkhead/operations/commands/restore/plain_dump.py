@@ -1,4 +1,4 @@
-"""Reads the SQL of `pg_dump --format=plain`, and leaves out what pg_restore's options would.
+"""Splits the SQL of pg_dump or pg_restore into statements and rows.
 
 This is no security boundary. The statements run without privileges, in a psql that refuses its own commands.
 """
@@ -7,26 +7,31 @@ from __future__ import annotations
 
 import itertools
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from bulkhead.errors import SettingsError
 
-_OPENING = re.compile(rb"""(?<![\w$])(?:[eE]'|\$(?:[A-Za-z_\x80-\xff][\w\x80-\xff]*)?\$)|--|/\*|['";\\]""")
+OTHER_OUTPUT = (
+    "Create the dump again with pg_dump's --file, or without a terminal (`docker exec` without -t) and "
+    "without 2>&1."
+)
+_OPENING = re.compile(
+    rb"""(?<![\w$])(?:[eE]'|\$(?:[A-Za-z_\x80-\xff][\w\x80-\xff]*)?\$|BEGIN ATOMIC$)|--|/\*|['";\\()]"""
+)
+# What pg_dump writes, and what people add to a dump.
+_SQL = re.compile(
+    rb"\s*(?:\\|--|/\*|(?:ALTER|ANALYZE|BEGIN|CALL|COMMENT|COMMIT|COPY|CREATE|DELETE|DO|DROP|END|GRANT|INSERT"
+    rb"|REFRESH|RESET|REVOKE|SECURITY|SELECT|SET|START|TRUNCATE|UPDATE|VACUUM|WITH)\b)",
+    re.IGNORECASE,
+)
 _COPY = re.compile(rb"COPY .* FROM stdin;\s*", re.DOTALL)
 # psql's commands that pg_dump writes.
 _HARMLESS = re.compile(rb"\\(?:(?:un)?restrict|connect|encoding) [^`\\\n]*\n?")
-_OMITTED = re.compile(
-    rb"""ALTER (?:[^'"]|"[^"]*")*\sOWNER TO (?:"[^"]*"|\S)+;\s*$"""
-    rb"|(?:GRANT|REVOKE|ALTER DEFAULT PRIVILEGES|SECURITY LABEL|(?:RE)?SET SESSION AUTHORIZATION) "
-    rb"|RESET SESSION AUTHORIZATION;|SET default_tablespace |COMMENT ON EXTENSION "
-    rb"|(?:CREATE|ALTER|COMMENT ON) (?:EVENT TRIGGER|PUBLICATION|SUBSCRIPTION|DATABASE) "
-    rb'|[A-Z ]+ (?:"?\w+"? ON )?"?_heroku"?[.;]'
-    rb"""|SELECT pg_catalog\.setval\('"?_heroku"?\."""
-)
 # Those of --clean, which precede the first object.
 _CLEANING = re.compile(rb"DROP |ALTER .* DROP ")
-_CREATED = re.compile(rb'CREATE (SCHEMA|EXTENSION)(?: IF NOT EXISTS)? "?(.+?)"?(?: WITH .*)?;\s*')
+_ENTRY = re.compile(rb"-- TOC entry (\d+) ")
+_OWNER = re.compile(rb"-- Name: .*; Owner: ([^;\n]*)")
 _END = b"-- PostgreSQL database dump complete"
 
 
@@ -34,19 +39,33 @@ _END = b"-- PostgreSQL database dump complete"
 class Part:
     text: bytes
     is_statement: bool = True  # or else a line of the last statement's rows
+    entry: str = ""  # the id of the archive's entry that starts with this statement
+    owner: str = ""  # of the object that it creates
 
 
 def parts(lines: Iterable[bytes], name: str) -> Iterator[Part]:
-    """Raises SettingsError for a command of psql, and for a file that is cut off."""
-    numbered = enumerate(lines, 1)
-    is_complete = False
+    """Raises SettingsError for a command of psql, for other programs' output, and if the file is cut off."""
+    numbered = enumerate(_with_line_feeds(lines), 1)
+    is_complete = has_objects = False
+    entry = owner = ""
     for number, line in numbered:
         if line.startswith(_END):
             is_complete = True
+        elif match := _ENTRY.match(line):
+            entry = match[1].decode()
+        elif match := _OWNER.match(line):
+            owner = match[1].decode(errors="replace")
         elif line.strip() and not line.startswith(b"--") and not _HARMLESS.fullmatch(line):
+            if not _SQL.match(line):
+                start = line.split()[0][:12].decode(errors="replace")  # the rest may have a password
+                message = f"{name}, line {number}, is not part of the dump. It starts with {start!r}."
+                raise SettingsError(message, hint=f"Remove that line. Or: {OTHER_OUTPUT}")
             is_complete = False
             statement = _statement(itertools.chain([(number, line)], numbered), name)
-            yield Part(statement)
+            has_objects |= statement.startswith(b"CREATE ") and not statement.startswith(b"CREATE DATABASE ")
+            if has_objects or not _CLEANING.match(statement):
+                yield Part(statement, entry=entry, owner=owner)
+            entry = owner = ""
             for _, row in numbered if _COPY.fullmatch(statement) else ():
                 yield Part(row, is_statement=False)
                 if row.rstrip(b"\r\n") == b"\\.":
@@ -58,13 +77,23 @@ def parts(lines: Iterable[bytes], name: str) -> Iterator[Part]:
         )
 
 
+def _with_line_feeds(lines: Iterable[bytes]) -> Iterator[bytes]:
+    """A terminal or Windows turns each LF into CRLF, also inside of values. The first line shows that."""
+    rest = iter(lines)
+    first = next(rest, b"")
+    everything = itertools.chain([first], rest)
+    return (line.replace(b"\r\n", b"\n") for line in everything) if first.endswith(b"\r\n") else everything
+
+
 def _statement(numbered: Iterator[tuple[int, bytes]], name: str) -> bytes:
-    """The lines up to one that ends with a semicolon outside of quotes."""
+    """The lines up to one that ends with a semicolon outside of quotes, parentheses and function bodies."""
     lines = []
     closing: re.Pattern[bytes] | None = None
+    depth, is_in_body = 0, False
     for number, line in numbered:
         lines.append(line)
         position, is_finished = 0, False
+        is_in_body = is_in_body and (closing is not None or not line.startswith(b"END;"))
         while match := closing.match(line, position) if closing else _OPENING.search(line, position):
             position, token = match.end(), match[0]
             if closing:
@@ -77,7 +106,11 @@ def _statement(numbered: Iterator[tuple[int, bytes]], name: str) -> bytes:
                     hint="Remove it. Use the output of pg_dump for one database.",
                 )
             elif token == b";":
-                is_finished = not line[position:].strip()
+                is_finished = depth <= 0 and not is_in_body and not line[position:].strip()
+            elif token in b"()":
+                depth += 1 if token == b"(" else -1
+            elif token == b"BEGIN ATOMIC":
+                is_in_body = True
             else:
                 closing = _closing(token)
         if is_finished and not closing:
@@ -89,22 +122,3 @@ def _closing(opening: bytes) -> re.Pattern[bytes]:
     if opening.lower() == b"e'":
         return re.compile(rb"(?:[^'\\]|\\.|'')*+'", re.DOTALL)
     return re.compile(b".*?" + re.escape(b"*/" if opening == b"/*" else opening))
-
-
-def loadable(
-    all_parts: Iterable[Part], schemas: Collection[str], extensions: Collection[str]
-) -> Iterator[bytes]:
-    """What a role without privileges must run. It creates none of these schemas and extensions."""
-    existing = {b"SCHEMA": schemas, b"EXTENSION": extensions}
-    has_objects = is_kept = False
-    for part in all_parts:
-        if part.is_statement:
-            created = _CREATED.fullmatch(part.text)
-            is_kept = not (
-                _OMITTED.match(part.text)
-                or (not has_objects and _CLEANING.match(part.text))
-                or (created and created[2].decode(errors="replace") in existing[created[1]])
-            )
-            has_objects = has_objects or (is_kept and part.text.startswith(b"CREATE "))
-        if is_kept:
-            yield part.text

@@ -8,12 +8,30 @@ from collections.abc import Callable
 
 from bulkhead.cluster import ledger
 from bulkhead.errors import CancelledError, Error, FailedError, RefusedError
-from bulkhead.operations.commands.restore.fill_hosts import Database, TargetEnvironment
+from bulkhead.operations.commands.restore.fill_hosts import Database, LiveDatabase, TargetEnvironment
 from bulkhead.status.units import byte_count
 from bulkhead.terminal import screen, signals
 
 PROGRESS_SECONDS = 10
 DISK_CHECK_SECONDS = 2
+
+
+def watch(target: LiveDatabase, steps: screen.Steps) -> Callable[[int], None]:
+    """Reports progress, and stops the load before it fills a disk."""
+    reported, reported_bytes, checked = time.monotonic(), 0, time.monotonic()
+
+    def report(sent: int) -> None:
+        nonlocal reported, reported_bytes, checked
+        target.require_lock()
+        if time.monotonic() - checked > DISK_CHECK_SECONDS:
+            target.require_space(0)
+            checked = time.monotonic()
+        # Nothing is sent while indexes are built, which can take hours.
+        if time.monotonic() - reported >= PROGRESS_SECONDS * (1 if sent > reported_bytes else 6):
+            reported, reported_bytes = time.monotonic(), sent
+            steps.note(f"still loading; sent {byte_count(sent)}")
+
+    return report
 
 
 class Replacement(ABC):
@@ -82,23 +100,6 @@ class Replacement(ABC):
             self._steps.note("archiving the last changes to the replaced database")
             self._target.archive()
         self._target.clean()
-
-    def _progress(self) -> Callable[[int], None]:
-        """Reports progress, and stops the load before it fills a disk."""
-        reported, reported_bytes, checked = time.monotonic(), 0, time.monotonic()
-
-        def report(sent: int) -> None:
-            nonlocal reported, reported_bytes, checked
-            self._target.require_lock()
-            if time.monotonic() - checked > DISK_CHECK_SECONDS:
-                self._target.require_space(0)
-                checked = time.monotonic()
-            # Nothing is sent while indexes are built, which can take hours.
-            if time.monotonic() - reported >= PROGRESS_SECONDS * (1 if sent > reported_bytes else 6):
-                reported, reported_bytes = time.monotonic(), sent
-                self._steps.note(f"still loading; sent {byte_count(sent)}")
-
-        return report
 
     def _clean(self, action: Callable[[], None], hint: str) -> None:
         with signals.undisturbed():
