@@ -106,19 +106,24 @@ def apply(
 
 
 @operation(
-    optional_operand="file", file="A .env file, or the output of `heroku config`. Default: a pipe.", app=ONE
+    optional_operand="file",
+    file="A .env file, JSON, or the output of `env -0`, Heroku or Dokku. Default: a pipe.",
+    loader="What reads the .env file on the old site: python-dotenv, django-environ, python-decouple, "
+    "compose or shell. Default: refuse a line that they read differently.",
+    app=ONE,
 )
 def _import(
     _context: Context,
     file: str | None = None,
     yes: bool = False,
     dry_run: bool = False,
+    loader: str | None = None,
     app: str | None = None,
 ) -> None:
     """Import the variables of an existing site."""
     from bulkhead.projects.variables.run import operate
 
-    operate(file, yes=yes, dry_run=dry_run, select=one(app))
+    operate(file, yes=yes, dry_run=dry_run, loader=loader, select=one(app))
 
 
 @operation(name="The variable, or site_password. A new one is added to application.secrets.", app=ONE)

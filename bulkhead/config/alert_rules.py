@@ -8,7 +8,9 @@ from typing import Any
 
 import yaml
 
+from bulkhead.config.file_limits import FAST_LOADER, require_shallow, require_small
 from bulkhead.config.places import FILES, project
+from bulkhead.errors import SettingsError
 
 BUILT_IN = FILES / "roles/monitor/files/rules"
 
@@ -45,11 +47,15 @@ def alert_names(groups: Iterable[Group]) -> set[str]:
 def _read(path: Path, name: str) -> list[Group]:
     """Checks only the structure. promtool checks the rules on the monitors."""
     try:
+        require_small(path)
         text = path.read_text(encoding="utf-8")
-        data = yaml.load(text, Loader=yaml.CSafeLoader) if yaml.__with_libyaml__ else yaml.safe_load(text)
+        require_shallow(text, path)
+        data = yaml.load(text, Loader=FAST_LOADER)  # noqa: S506 - a SafeLoader
+    except SettingsError as error:
+        raise RuleFileError(error.message.rstrip(".")) from None
     except OSError as error:
         raise RuleFileError(f"cannot read {name}: {error.strerror}") from None
-    except (yaml.YAMLError, UnicodeDecodeError) as error:
+    except (yaml.YAMLError, ValueError) as error:
         mark = getattr(error, "problem_mark", None)
         place = f"{name}, line {mark.line + 1}," if mark else name
         raise RuleFileError(f"{place} is not valid YAML") from None

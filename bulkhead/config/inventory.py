@@ -19,6 +19,7 @@ from bulkhead.config.capacity.sizes import HostCapacity, nodes_of
 from bulkhead.config.command_line import CommandLine
 from bulkhead.config.description.defaults import beside, completed
 from bulkhead.config.description.derived_settings import has_own_database
+from bulkhead.config.description.own_settings import unset_hint, unset_settings
 from bulkhead.config.footprint import Footprint
 from bulkhead.config.places import FILES, INSTALLED, ansible_inventory, project
 from bulkhead.config.sources.ansible_runtime import running
@@ -249,8 +250,35 @@ class Inventory:
     def evaluated(self, hosts: Sequence[str], names: Sequence[str]) -> dict[str, dict[str, Any]]:
         """The variables of the selected application by host, with their templates evaluated."""
         assert self.parsed is not None
-        with running():
-            return self.parsed.evaluated(hosts, names, self.footprint.scope)
+        try:
+            with running():
+                return self.parsed.evaluated(hosts, names, self.footprint.scope)
+        except SettingsError:
+            self._require_values()  # Bulkhead's own templates fail without a secret
+            raise
+
+    @property
+    def unset_settings(self) -> list[str]:
+        """The required settings that have no value."""
+        hosts = (*self.hosts("app_servers"), *self.hosts("workers"))
+        return unset_settings(
+            self.application, (host.variables.get("application_environment") for host in hosts)
+        )
+
+    def _require_values(self) -> None:
+        """Raises an error that names every setting and secret without a value."""
+        vault = self.variables.get("application_secrets") or {}
+        secrets = self.application.get("secrets") or () if isinstance(vault, Mapping) else ()
+        settings, missing = self.unset_settings, [str(name) for name in secrets if not vault.get(name)]
+        hints = [unset_hint(settings, self.command_line)] if settings else []
+        if missing:
+            hints.append(f"To set a secret, run: {self.command_line('secrets.set', missing[0])}")
+        if hints:
+            names = ", ".join([*settings, *missing])
+            raise SettingsError(
+                f"These settings of {self.application_name} have no value: {names}.",
+                hint=" ".join(hints),
+            )
 
     def checked_application(self) -> Application:
         """The application's description as a model. Raises an error that lists all problems."""
@@ -259,6 +287,8 @@ class Inventory:
         application, problems = parse(self.application, nodes=self.nodes)
         if application is None or problems:
             raise self._invalid("application", problems)
+        if self.unset_settings:
+            self._require_values()
         return application
 
     def nodes(self) -> frozenset[HostCapacity]:

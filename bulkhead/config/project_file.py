@@ -6,6 +6,7 @@ import os
 import tomllib
 from typing import Any
 
+from bulkhead.config.file_limits import require_small
 from bulkhead.config.places import project
 from bulkhead.errors import SettingsError
 
@@ -14,9 +15,12 @@ NAME = "bulkhead.toml"
 
 def read() -> dict[str, Any]:
     file = project() / NAME
+    require_small(file)
     try:
         return tomllib.loads(file.read_text(encoding="utf-8-sig")) if file.is_file() else {}
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+    except RecursionError:
+        raise SettingsError(f"{file} is nested too deeply.", hint="Check its brackets.") from None
+    except ValueError as error:
         raise SettingsError(f"{file} is not valid TOML: {error}.", hint="Correct it.") from None
 
 

@@ -14,6 +14,7 @@ from typing import Any
 
 import yaml
 
+from bulkhead.config.file_limits import require_shallow, require_small
 from bulkhead.config.private_file import replace_private
 from bulkhead.config.sources.ansible_values import Verbatim
 from bulkhead.config.vault import decrypted, encrypted, is_vault
@@ -94,8 +95,8 @@ class SecretsFile:
         If it has single encrypted values, the new values are encrypted singly too."""
         if not self.is_vault and self.has_encrypted_values:
             vault = False
-            new = [text for text in _texts(full) if text and not isinstance(text, Encrypted)]
-            new = [text for text in new if text not in set(_texts(self.values))]
+            present = {"", *_texts(self.values)}
+            new = [text for text in _texts(full) if text not in present and not isinstance(text, Encrypted)]
             full = _replaced(
                 full,
                 {text: Encrypted(ciphertext) for text, ciphertext in zip(new, encrypted(new), strict=True)},
@@ -124,6 +125,7 @@ def check(path: Path) -> dict[str, Any]:
 
 
 def _read(path: Path) -> str:
+    require_small(path)
     try:
         text = path.read_bytes().decode("utf-8")
     except UnicodeDecodeError:
@@ -142,23 +144,31 @@ def _parsed(path: Path, text: str) -> dict[str, Any]:
     hint = "Correct the file (for a vault: `bulkhead secrets.edit`). Keep it: the cluster needs it."
     if "secret" not in path.name and "vault" not in path.name:
         hint = "Correct the file."
+    require_shallow(text, path)
     try:
         variables = yaml.load(text, Loader=_Loader)  # noqa: S506  # a SafeLoader
     except yaml.YAMLError as error:
         # The error's text would quote secrets.
-        mark = getattr(error, "problem_mark", None)
-        place = f"{path}, line {mark.line + 1}" if mark else str(path)
-        for number, line in enumerate(text.splitlines(), 1):
-            if pasted := next((name for start, name in _PASTED.items() if re.search(start, line)), None):
-                place, hint = (
-                    f"{path}, line {number}",
-                    f"The line has {pasted}. Remove it, and indent with spaces.",
-                )
-                break
-        raise SettingsError(f"{place}: not valid YAML.", hint=hint) from None
+        line, advice = _mistake(text, error)
+        place = f"{path}, line {line}" if line else path
+        raise SettingsError(f"{place}: not valid YAML.", hint=advice or hint) from None
+    except ValueError:
+        raise SettingsError(f"{path} has an invalid date or number.", hint="Put it in quotes.") from None
     if variables is not None and not isinstance(variables, dict):
         raise SettingsError(f"{path} contains no variables.", hint=hint)
     return variables or {}
+
+
+def _mistake(text: str, error: yaml.YAMLError) -> tuple[int | None, str]:
+    """The line of a syntax error, and the fix if the cause is a common one."""
+    problem, context = (getattr(error, name, None) for name in ("problem_mark", "context_mark"))
+    for mark in filter(None, (problem, context)):
+        if (first := text[mark.index : mark.index + 1]) in ("*", "&", "!", "%", "@"):
+            return mark.line + 1, f"A value that starts with {first} needs quotes: '{first}...'"
+    for number, line in enumerate(text.splitlines(), 1):
+        if pasted := next((name for start, name in _PASTED.items() if re.search(start, line)), None):
+            return number, f"The line has {pasted}. Remove it, and indent with spaces."
+    return problem.line + 1 if problem else None, ""
 
 
 def _texts(value: Any) -> Iterator[str]:
@@ -177,18 +187,22 @@ def _replaced(value: Any, by: Mapping[str, str]) -> Any:
 
 def _edited(text: str, present: Mapping[str, Any], full: Mapping[str, Any]) -> str:
     """The YAML text with changed values set, and every other character unchanged."""
+    text = re.sub("\r(?!\n)", "\n", text)  # YAML also ends a line at a lone CR
     root = yaml.compose(text, Loader=_Loader)
     text = text if text.endswith("\n") or not text else f"{text}\n"
     if not isinstance(root, yaml.MappingNode):
         return text + dump(full)
     edits: list[tuple[int, int, str]] = []  # start, end and replacement
+    nodes = _children(root)
     for name, value in full.items():
-        nested, old = _value(root, name), present.get(name)
+        nested, old = nodes.get(name), present.get(name)
         if isinstance(value, dict) and isinstance(nested, yaml.MappingNode) and old:
-            edits += [_set(text, nested, key, child) for key, child in value.items() if old.get(key) != child]
+            children = _children(nested)
+            changed = {key: child for key, child in value.items() if old.get(key) != child}
+            edits += [_set(text, nested, children.get(key), key, child) for key, child in changed.items()]
     for name, value in full.items():
         if present.get(name) != value and not (isinstance(value, dict) and present.get(name)):
-            edits.append(_set(text, root, name, value))
+            edits.append(_set(text, root, nodes.get(name), name, value))
     newline = "\r\n" if "\r\n" in text else "\n"
     result, position = "", 0
     for start, end, new in sorted(edits, key=lambda edit: edit[0]):
@@ -197,13 +211,14 @@ def _edited(text: str, present: Mapping[str, Any], full: Mapping[str, Any]) -> s
     return result + text[position:]
 
 
-def _value(mapping: yaml.MappingNode, name: str) -> yaml.Node | None:
-    return next((value for key, value in mapping.value if key.value == name), None)
+def _children(mapping: yaml.MappingNode) -> dict[str, yaml.Node]:
+    return {key.value: value for key, value in mapping.value}
 
 
-def _set(text: str, mapping: yaml.MappingNode, name: str, value: Any) -> tuple[int, int, str]:
-    """The edit that adds an entry to a mapping, or replaces its value."""
-    present = _value(mapping, name)
+def _set(
+    text: str, mapping: yaml.MappingNode, present: yaml.Node | None, name: str, value: Any
+) -> tuple[int, int, str]:
+    """The edit that adds an entry to a mapping, or replaces its `present` value."""
     if present is not None:
         start = present.start_mark.index
         blank = " " if text[start - 1] == ":" else ""

@@ -142,6 +142,7 @@ def _unwritable(hosts: Mapping[str, Mapping[str, Any]]) -> list[Problem]:
         for setting in settings
         if isinstance(values.get(setting), Mapping)
         for name in invalid_names(values[setting])
+        if setting != settings[0] or values[setting][name] is not None  # another rule reports those
     }
     message = "its value cannot be in the environment of a service"
     hint = "Write text of at most 128 KiB. Put `true` and `false` in quotes."

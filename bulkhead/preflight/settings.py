@@ -1,8 +1,9 @@
-"""The sources of the application's settings: its overlay exists, and its aliases name existing settings."""
+"""The sources of the application's settings: its overlay, its required values and its aliases."""
 
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 
+from bulkhead.config.description.own_settings import unset_hint, unset_settings
 from bulkhead.config.places import project
 from bulkhead.config.problem import Problem
 from bulkhead.preflight.cluster import Cluster
@@ -19,6 +20,7 @@ def check(cluster: Cluster) -> Iterator[Problem]:
             application.overlay,
             "Correct the path, which is relative to your project, or remove the field.",
         )
+    yield from _unset(cluster)
     if application is None or not application.aliases or any(map(cluster.is_broken, SOURCES)):
         return
     public, all_names = (_names(cluster, sources) for sources in (SOURCES[:1], SOURCES))
@@ -39,6 +41,19 @@ def check(cluster: Cluster) -> Iterator[Problem]:
                 name,
                 f"Did you mean {similar[0]}?" if similar else "docs/settings.md has the names.",
             )
+
+
+def _unset(cluster: Cluster) -> Iterator[Problem]:
+    described = cluster.variable("application")
+    hosts = (*cluster.group("app_servers"), *cluster.group("workers"))
+    overrides = (cluster.hosts[host].get("application_environment") for host in hosts)
+    if not isinstance(described, Mapping) or cluster.is_broken("application_environment"):
+        return
+    if unset := unset_settings(described, overrides):
+        names, hint = ", ".join(unset), unset_hint(unset, cluster.command_line)
+        yield Problem(
+            cluster.at("environment"), f"these required settings have no value: {names}", names, hint
+        )
 
 
 def _names(cluster: Cluster, sources: tuple[str, ...]) -> set[str]:

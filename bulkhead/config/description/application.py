@@ -6,7 +6,7 @@ docs/fields.md are generated from here.
 
 from typing import Annotated, Any, Literal
 
-from pydantic import Field, ValidationError, model_validator
+from pydantic import Field, ValidationError, field_validator, model_validator
 from pydantic_core import PydanticCustomError
 
 from bulkhead.config.capacity.sizes import Nodes, unknown
@@ -96,7 +96,8 @@ class Application(Model):
     )
     environment: dict[VariableName, VariableValue] = Field(
         default_factory=dict,
-        description="Settings that are public and the same in all environments. Put numbers in quotes.",
+        description="Settings that are public and the same in all environments. Put numbers in quotes. "
+        "`null` marks a [required setting](settings.md#required-settings) that has no value yet.",
     )
     secrets: tuple[VariableName, ...] = Field(
         (), description="Names of secret settings. Their values are in `application_secrets`, in the vault."
@@ -183,6 +184,14 @@ class Application(Model):
         default_factory=dict, description="Long-running commands on worker hosts, by name."
     )
     timers: dict[Name, Timer] = Field(default_factory=dict, description="Scheduled commands by name.")
+
+    @field_validator("environment", mode="before")
+    @classmethod
+    def _without_unset(cls, settings: Any) -> Any:
+        """An environment may supply those. `own_settings.unset_settings` finds the rest."""
+        if not isinstance(settings, dict):
+            return settings
+        return {name: value for name, value in settings.items() if value is not None}
 
     @model_validator(mode="before")
     @classmethod

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from bulkhead.config.command_line import CommandLine
 from bulkhead.config.description.derived_settings import FIXED, PROVIDED
 
 Settings = dict[str, dict[str, str]]  # `values`, `secrets` and `aliases`, each by name
@@ -35,6 +36,25 @@ def own_settings(
         kind: {str(name): str(value) for name, value in part.items() if name not in fixed}
         for kind, part in parts.items()
     }
+
+
+def unset_settings(application: Mapping[str, Any], overrides: Iterable[Any]) -> list[str]:
+    """The names in `environment` that have no value on some host. `overrides`: each host's
+    application_environment."""
+    described = application.get("environment")
+    if not isinstance(described, Mapping):
+        return []
+    hosts = [values if isinstance(values, Mapping) else {} for values in overrides] or [{}]
+    required = (str(name) for name, value in described.items() if value is None)
+    return [name for name in required if not all(name in values for values in hosts)]
+
+
+def unset_hint(names: Sequence[str], command_line: CommandLine) -> str:
+    importing, setting = (
+        command_line("settings.import", "FILE"),
+        command_line("settings.set", f"{names[0]}=VALUE"),
+    )
+    return f"Run `{importing}`, or `{setting}`."
 
 
 def with_values(settings: Settings, changes: Mapping[str, str | None]) -> Settings:

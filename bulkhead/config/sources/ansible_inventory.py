@@ -7,6 +7,7 @@ import json
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
+from pathlib import Path
 from typing import Any
 
 from ansible import constants
@@ -20,11 +21,13 @@ from ansible.vars.hostvars import HostVars
 from ansible.vars.manager import VariableManager
 
 from bulkhead.config import vault
+from bulkhead.config.file_limits import require_shallow, require_small
 from bulkhead.config.places import FILES
 from bulkhead.config.problem import listed
 from bulkhead.config.sources.ansible_runtime import replaced, setting
 from bulkhead.config.sources.ansible_scope import scope
 from bulkhead.config.sources.ansible_values import Verbatim
+from bulkhead.config.sources.inventory_files import SUFFIXES
 from bulkhead.errors import SettingsError
 
 _MAJOR, _MINOR = map(int, __version__.split(".")[:2])
@@ -43,11 +46,13 @@ class AnsibleInventory:
         """Default sources: those of ANSIBLE_INVENTORY or ansible.cfg. Raises AnsibleError."""
         self.sources: list[str] = list(sources or setting("DEFAULT_HOST_LIST"))
         self._passwords = vault.passwords()
-        self._loader = DataLoader()
+        self._loader = _LimitedLoader()
         self._loader.set_vault_secrets(self._passwords)
         # Lookups resolve relative paths as they do in a converge.
         self._loader.set_basedir(str(FILES / "playbooks"))
         _forget_files()
+        for source in self.sources:  # Ansible would catch the loader's error, and read the file as INI
+            require_small(Path(source, "hosts.yml"))
         # Otherwise a missing source would look like an empty one.
         with self.unlocked(), replaced(constants, "INVENTORY_ANY_UNPARSED_IS_FAILED", True):
             self._inventory = InventoryManager(self._loader, self.sources)
@@ -136,6 +141,18 @@ class AnsibleInventory:
             raise SettingsError(
                 "Cannot decrypt the vault-encrypted values of the inventory.", hint=vault.password_hint()
             ) from None
+
+
+class _LimitedLoader(DataLoader):  # type: ignore[misc]  # Ansible has no type annotations
+    """Refuses a file that would crash Ansible's parser, or keep it busy for minutes."""
+
+    def get_text_file_contents(self, file_name: str, encoding: str | None = None) -> str:
+        path = Path(self.path_dwim(file_name))
+        require_small(path)
+        text: str = super().get_text_file_contents(file_name, encoding)
+        if path.suffix in SUFFIXES:  # lookups read other files, too
+            require_shallow(text, path)
+        return text
 
 
 class _HostVariables(VariableManager):  # type: ignore[misc]  # Ansible has no type annotations

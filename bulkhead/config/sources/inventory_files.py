@@ -8,8 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from bulkhead.config import secrets_file
+from bulkhead.config.file_limits import require_shallow, require_small
 from bulkhead.config.places import FILES
 from bulkhead.errors import SettingsError
+
+SUFFIXES = ("", ".yml", ".yaml", ".json")  # of the files that Ansible reads as variables
 
 
 def check(sources: Iterable[Path], *, groups: str) -> None:
@@ -46,9 +49,14 @@ def defining(sources: Iterable[Path], name: str) -> Path | None:
 
 
 def own_files(sources: Iterable[Path]) -> list[Path]:
-    """The operator's files, without Bulkhead's and those that the lab generates."""
+    """The operator's files, without Bulkhead's and those that the lab generates. Raises SettingsError
+    for one that is unsafe to parse."""
     own = (source for source in sources if not source.is_relative_to(FILES) and ".lab" not in source.parts)
-    return [file for source in own for file in _files(source, "*")]
+    files = [file for source in own for file in _files(source, "*")]
+    for file in files:
+        require_small(file)
+        require_shallow(file.read_text("utf-8", errors="replace"), file)
+    return files
 
 
 def _files(source: Path, groups: str) -> Iterator[Path]:
@@ -57,6 +65,6 @@ def _files(source: Path, groups: str) -> Iterator[Path]:
         if fnmatch(path.stem, groups):
             files += sorted(path.rglob("*")) if path.is_dir() else [path]
     for file in files:
-        is_read = file.suffix in ("", ".yml", ".yaml", ".json") and not file.name.endswith("~")
+        is_read = file.suffix in SUFFIXES and not file.name.endswith("~")
         if file.is_file() and is_read and not file.name.startswith("."):
             yield file

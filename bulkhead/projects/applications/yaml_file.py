@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import math
 import os
 import re
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -40,8 +41,13 @@ class YamlFile:
     def __init__(self, file: Path) -> None:
         self._file = file
         text = file.read_bytes().decode("utf-8-sig") if file.exists() else "---"
-        self._newline = "\r\n" if "\r\n" in text else "\n"
-        self._lines = text.replace("\r\n", "\n").removesuffix("\n").split("\n")
+        self._newline = next((newline for newline in ("\r\n", "\n", "\r") if newline in text), "\n")
+        self._lines = re.sub("\r\n?", "\n", text).removesuffix("\n").split("\n")
+        if separator := re.search("[\x85\u2028\u2029]", text):  # YAML would count lines differently
+            raise SettingsError(
+                f"Cannot edit {file}: it has the line separator U+{ord(separator[0]):04X}.",
+                hint="Remove it, or write it as an escape in double quotes.",
+            )
 
     def entry(self, *path: str) -> str:
         """Its text with the key, without indentation. Empty if it is missing."""
@@ -53,38 +59,65 @@ class YamlFile:
         start, end, column = self._find(path)
         self._lines[start:end] = textwrap.indent(text, " " * column).splitlines()
 
-    def put(self, name: str, value: str, *path: str) -> None:
-        """Sets a text in the mapping at `path`. A replaced value keeps its place and its comment."""
-        with self._expecting(path, {}) as mapping:
-            if name not in mapping:
-                self._open(path)
-                self.set(f"{_key(name)}: {_text(value)}", *path, name)
-            elif node := self._node(*path, name):
-                text, start = "\n".join(self._lines), node.start_mark.index
-                # The end mark of a block scalar is on the line after it.
-                end = start + len(text[start : node.end_mark.index].rstrip())
-                blank = " " if text[start - 1] == ":" else ""
-                self._lines = f"{text[:start]}{blank}{_text(value)}{text[end:]}".split("\n")
-            mapping[name] = value
+    def comments(self, *path: str) -> dict[str, str]:
+        """The comment after each value of the mapping at `path`, by key."""
+        ends = {name: value.end_mark for name, (_, value) in self._entries(path).items()}
+        rests = {
+            name: "".join(self._lines[end.line : end.line + 1])[end.column :] for name, end in ends.items()
+        }
+        return {name: rest.partition("#")[2].strip() for name, rest in rests.items()}
 
-    def remove(self, name: str, *path: str) -> None:
-        """Removes a key from the mapping at `path`."""
+    def put(self, values: Mapping[str, str], *path: str, without_comment: str = "") -> None:
+        """Sets texts in the mapping at `path`. A replaced value keeps its place, and any other comment than
+        `without_comment`."""
+        if not values:
+            return
         with self._expecting(path, {}) as mapping:
-            del mapping[name]
+            text, pieces, position = "\n".join(self._lines), [], 0
+            stale = re.compile(rf" +# {re.escape(without_comment)} *$", re.MULTILINE)
+            for name, (_, node) in self._entries(path).items():
+                if name in values:
+                    start = node.start_mark.index
+                    blank = " " if text[start - 1] == ":" else ""
+                    pieces += [text[position:start], blank, _text(values[name])]
+                    # The end mark of a block scalar is on the line after it.
+                    position = start + len(text[start : node.end_mark.index].rstrip())
+                    if comment := stale.match(text, position):
+                        position = comment.end()
+            self._lines = "".join([*pieces, text[position:]]).split("\n")
+            if new := [name for name in values if name not in mapping]:
+                self._open(path)
+                self.set("".join(f"{_key(name)}: {_text(values[name])}\n" for name in new), *path, new[0])
+            mapping.update(values)
+
+    def remove(self, names: Collection[str], *path: str) -> None:
+        """Removes keys from the mapping at `path`."""
+        if not names:
+            return
+        with self._expecting(path, {}) as mapping:
             self._open(path)
-            self.set("", *path, name)
+            keys, end = [key for key, _ in self._entries(path).values()], self._find(path)[1]
+            for key in reversed(keys):
+                start = key.start_mark.line
+                if key.value in names:
+                    del self._lines[start : self._end(start, end, key.start_mark.column)]
+                end = start
+            for name in names:
+                mapping.pop(name, None)
             if not mapping:
                 start = self._find(path)[0]
                 self._lines[start] = self._lines[start].replace(":", ": {}", 1)
 
-    def append(self, name: str, *path: str) -> None:
-        """Adds a name to the list at `path`."""
-        with self._expecting(path, []) as names:
-            names.append(name)
+    def extend(self, names: Sequence[str], *path: str) -> None:
+        """Adds names to the list at `path`."""
+        if not names:
+            return
+        with self._expecting(path, []) as items:
+            items.extend(names)
             self._open(path)
             entry = self.entry(*path)
             item = re.search(r"^ *(?=- )", entry, re.MULTILINE)
-            self.set(f"{entry}{item[0] if item else '  '}- {_key(name)}", *path)
+            self.set(entry + "".join(f"{item[0] if item else '  '}- {_key(name)}\n" for name in names), *path)
 
     @contextmanager
     def _expecting(self, path: tuple[str, ...], empty: Any) -> Iterator[Any]:
@@ -106,14 +139,20 @@ class YamlFile:
             )
 
     def _values(self) -> dict[str, Any]:
-        yaml.compose(self.text)  # SecretsFile would blame a line of the file, which is still unchanged
+        _composed("\n".join(self._lines))  # SecretsFile would blame a line of the unchanged file
         return SecretsFile(self._file, self.text).values
 
     def _node(self, *path: str) -> yaml.Node | None:
-        node: yaml.Node | None = yaml.compose("\n".join(self._lines))
+        node = _composed("\n".join(self._lines))
         for name in path:
             node = next((value for key, value in node.value if key.value == name), None) if node else None
         return node
+
+    def _entries(self, path: tuple[str, ...]) -> dict[str, tuple[yaml.Node, yaml.Node]]:
+        """The nodes of the keys and values of a mapping, in the file's order."""
+        node = self._node(*path)
+        pairs = node.value if isinstance(node, yaml.MappingNode) else []
+        return {key.value: (key, value) for key, value in pairs}
 
     def _open(self, path: tuple[str, ...]) -> None:
         """Creates the entry, or rewrites one in brackets or braces with one item on each line."""
@@ -129,7 +168,7 @@ class YamlFile:
 
     def _find(self, path: tuple[str, ...]) -> tuple[int, int, int]:
         """The entry's range of lines and its column."""
-        node = yaml.compose("\n".join(self._lines))
+        node: Any = _composed("\n".join(self._lines))
         start, end, column = 0, len(self._lines), -2
         for name in path:
             pairs = node.value if node else []
@@ -144,14 +183,23 @@ class YamlFile:
             key, node = next((pair for pair in pairs if pair[0].value == name), (None, None))
             start = key.start_mark.line if key else end
             end = min([end, *(other.start_mark.line for other, _ in pairs if other.start_mark.line > start)])
-            while end > start + 1 and self._is_outside(self._lines[end - 1], column):
-                end -= 1
+            end = self._end(start, end, column)
         return start, end, column
 
-    @staticmethod
-    def _is_outside(line: str, column: int) -> bool:
-        """Whether it is blank, or a comment on what follows."""
-        return not line.strip() or line[: column + 1].lstrip().startswith("#")
+    def _end(self, start: int, end: int, column: int) -> int:
+        """The end of an entry, without the blank lines after it and the comments on what follows."""
+        while end > start + 1:
+            line = self._lines[end - 1]
+            if line.strip() and not line[: column + 1].lstrip().startswith("#"):
+                break
+            end -= 1
+        return end
+
+
+@functools.lru_cache(maxsize=1)  # an edit looks up several places in the same text
+def _composed(text: str) -> yaml.Node | None:
+    node: yaml.Node | None = yaml.compose(text)
+    return node
 
 
 def _key(name: str) -> str:

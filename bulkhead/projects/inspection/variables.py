@@ -6,6 +6,8 @@ import ast
 import re
 from collections.abc import Iterable, Iterator
 
+import yaml
+
 from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.node.app_check.addresses import EXAMPLE, LOCAL, SITE_SETTING
@@ -19,15 +21,15 @@ from bulkhead.projects.inspection.settings import Part, Settings, in_production
 _SITE = re.compile(r"(.*_)?(SITE|BASE|ROOT|PUBLIC|APP|FRONTEND)_?(URL|ROOT|URI|DOMAIN)|(SITE|ROOT)_URL")
 _LOCALHOST = re.compile(r"(https?://)?(localhost|127\.0\.0\.1|0\.0\.0\.0)(:\d+)?(/?)")
 # Required variables whose names say what they are.
+# With another prefix, such as LEGACY_ or MQTT_, they may be another service's.
 _KNOWN = {
-    r"(?:DATABASE|DB|POSTGRES)_(URL|HOST|PORT|NAME|USER|PASSWORD)": "DATABASE_{}",
-    r"BROKER_(URL)": "CELERY_BROKER_{}",
+    r"(?:DJANGO_)?(?:DATABASE|DB|POSTGRES)_(URL|HOST|PORT|NAME|USER|PASSWORD)": "DATABASE_{}",
+    r"(?:DJANGO_)?(?:\w*CELERY_)?BROKER_(URL)": "CELERY_BROKER_{}",
 }
 _FIRST = "{{ public_hosts | first }}"
 _HOSTS = "{{ public_hosts | join(',') }}"
 _JSON_HOSTS = '["{{ public_hosts | join(\'", "\') }}"]'
 _PLATFORM_DOMAIN = re.compile(r"\.(herokuapp\.com|fly\.dev|onrender\.com|.*\.app|ngrok.*)")
-_EMPTY = {"int": "0", "float": "0", "bool": "False", "json": "{}"}
 # Expressions that read the text "False" as False.
 _BOOLEAN = re.compile(
     r"(?i)(?!not |bool\()([\w.]*bool\w*\(.*\)|.*cast=bool.*\)|.* == '(true|1)'|.* in [(\[{].*'true'.*)"
@@ -37,6 +39,13 @@ _OWN_KEY = re.compile(
     r"(DJANGO_)?SECRET_KEY|(\w+_)?((FERNET|ENCRYPTION)_KEY|JWT_(SECRET|SECRET_KEY|SIGNING_KEY))"
 )
 _RANDOM = "random, unless you put a value into secrets.yml"
+
+
+class _Unset:
+    """The value of a required setting, which only the operator has. `Line(None)` would be a list's item."""
+
+
+yaml.SafeDumper.add_representer(_Unset, lambda dumper, _: dumper.represent_none(None))
 
 
 def secret_key(settings: Settings, description: Description) -> None:
@@ -65,8 +74,10 @@ def debug(settings: Settings, description: Description) -> None:
         return
     description.managed["DEBUG"] = "False"
     for variable in variables:
-        if variable.is_required:
+        if variable.is_required and SWITCH.fullmatch(variable.name):
             description.settings[variable.name] = Line("0")
+        elif variable.is_required:
+            description.settings.setdefault(variable.name, Line(_Unset(), "required"))
 
 
 def traced(settings: Settings, description: Description) -> None:
@@ -171,23 +182,21 @@ def _provide(variables: Iterable[Variable], description: Description) -> None:
         name = variable.name
         if name in PROVIDED or name in description.names():
             continue
-        known = [
-            to.format(end[1]) for pattern, to in _KNOWN.items() if (end := re.search(f"{pattern}$", name))
-        ]
+        known = [to.format(end[1]) for pattern, to in _KNOWN.items() if (end := re.fullmatch(pattern, name))]
         if known:
             description.aliases[name] = Line(known[0])
         elif _OWN_KEY.fullmatch(name):
             description.secrets[name] = Line(None, _RANDOM)
-        elif is_secret(name):
+        elif is_secret(name) and variable.kind not in ("int", "float", "bool"):
             description.secrets[name] = Line(None)
             supplied = description.application.get("supplied_secrets", Line([])).value
             description.application["supplied_secrets"] = Line([*supplied, name], "never generated")
         elif name.endswith("TRUSTED_ORIGINS") and variable.kind != "json":
             description.varying[name] = Line(f"https://{_FIRST}")
-        elif name.endswith("HOSTS") or SITE_SETTING.fullmatch(name):
+        elif name.endswith("ALLOWED_HOSTS") or SITE_SETTING.fullmatch(name):
             description.varying[name] = Line(_hosts(variable, ""))
         else:
-            description.settings[name] = Line(_EMPTY.get(variable.kind, ""), "the settings need a value")
+            description.settings[name] = Line(_Unset(), "required")
 
 
 def _unconditional(settings: Settings) -> Iterator[Variable]:

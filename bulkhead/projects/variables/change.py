@@ -6,7 +6,6 @@ deploy to ship.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -31,14 +30,9 @@ from bulkhead.operations.releases.checkout import Checkout
 from bulkhead.operations.skeleton.operation import print_line
 from bulkhead.projects.variables import edit
 from bulkhead.projects.variables.edit import Changes
-from bulkhead.projects.variables.plan import NAME
+from bulkhead.projects.variables.plan import CONTROL, NAME, looks_secret
 
 _UNSAVED = "The project keeps its previous settings."
-_CONTROL = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]")
-_SECRET_NAME = re.compile(r"(\w+_)?(PASS(WORD|WD|PHRASE)?|SECRET|TOKEN|(API)?KEY|SALT)S?|\w*SECRET_KEY\w*")
-_PUBLIC_NAME = re.compile(r"PUBLIC|PUBLISHABLE|SITE_KEY")
-_SECRET_VALUE = re.compile(r"://[^\s/@:]*:[^\s/@]+@|PRIVATE KEY-----")
-_SWITCH = re.compile(r"(?i)|true|false|yes|no|on|off|0|1")
 
 
 def assignments(operands: Sequence[str]) -> Changes:
@@ -53,7 +47,7 @@ def assignments(operands: Sequence[str]) -> Changes:
             )
         if name in changes:
             raise SettingsError(f"{name} is given more than once.", hint="Keep one.")
-        if not fits(name, value) or _CONTROL.search(value):
+        if not fits(name, value) or CONTROL.search(value):
             raise SettingsError(
                 f"The value of {name} is not valid.",
                 hint="Use UTF-8 text up to 128 KiB, without control characters.",
@@ -83,6 +77,11 @@ def operate(
         print_line(line)
     if not restarts:
         _only_save(own, changes, request, f"To apply it, run: {own.command_line('settings.apply')}")
+        return
+    if own.unset_settings:  # no release can start with this description
+        missing = ", ".join(name for name in own.unset_settings if name not in changes)
+        outlook = f"Still without a value: {missing}" if missing else "The next deploy applies it."
+        _only_save(own, changes, request, outlook)
         return
     connections.fail_fast = True
     try:
@@ -121,8 +120,7 @@ def _require_plain(own: Inventory, name: str, value: str | None) -> None:
             hint=f"{step}, then run: bulkhead converge",
         )
     is_new = name not in {*(own.application.get("environment") or ()), *_varying(own)}
-    has_secret_name = is_new and _SECRET_NAME.fullmatch(name) and not _PUBLIC_NAME.search(name)
-    if value and (_SECRET_VALUE.search(value) or (has_secret_name and not _SWITCH.fullmatch(value))):
+    if value and looks_secret(name if is_new or name in own.unset_settings else "", value):
         raise SettingsError(
             f"{name} looks like a secret, and settings are not encrypted.",
             hint=f"Put it in the vault: {as_secret}",

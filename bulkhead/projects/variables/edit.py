@@ -18,6 +18,9 @@ from bulkhead.projects.files import secrets_path
 
 VARYING, COMMON = ("application_environment",), ("application", "environment")
 
+# Descriptions from Bulkhead 0.5.0 have one of these values, with this comment, for each required setting.
+_INVENTED, _PLACEHOLDER = ("", "0", "False", "{}"), "the settings need a value"
+
 Changes = Mapping[str, str | None]  # None removes a setting
 
 
@@ -80,9 +83,9 @@ class Edit:
             raise SettingsError(f"{name} is encrypted in {mapping.file}.", hint=_by_hand(self.own))
         path = self._open(mapping)
         if value is None:
-            self.files[path].remove(name, *mapping.path)
+            self.files[path].remove([name], *mapping.path)
         else:
-            self.files[path].put(name, value, *mapping.path)
+            self.files[path].put({name: value}, *mapping.path, without_comment=_PLACEHOLDER)
         replaced = ", instead of its template" if value is not None and first_template(old) else ""
         self.lines.append(f"{'Remove' if value is None else 'Set'} {name} in {path}{replaced}")
 
@@ -121,6 +124,8 @@ def planned(own: Inventory, changes: Changes) -> Edit:
 
 
 def _remove(edit: Edit, varying: _Mapping, common: _Mapping, name: str) -> None:
+    if name in varying.values and common.values.get(name, "") is None and not common.is_private:
+        raise SettingsError(f"{name} is required.", hint=f"Remove it from {common.file} first.")
     if name in varying.values:
         edit.change(varying, name, None)
     if name in common.values and name in varying.values and not common.is_private:
@@ -156,20 +161,34 @@ def described(
 ) -> tuple[Path, str]:
     """The description's file, and its text with these secrets' names and plain values. Writes nothing.
     `supplied`: no environment may generate a value for the secrets."""
+    file, path = _description(own)
+    description = YamlFile(file)
+    description.put(plain or {}, *path, "environment", without_comment=_PLACEHOLDER)
+    for key in ("secrets", "supplied_secrets") if supplied else ("secrets",):
+        present = set(own.application.get(key) or ())
+        description.extend([name for name in secrets if name not in present], *path, key)
+    description.remove({*secrets} & {*(own.application.get("environment") or ())}, *path, "environment")
+    return file, description.text
+
+
+def placeholders(own: Inventory) -> set[str]:
+    """The names in application.environment that wait for a real value."""
+    file, path = _description(own)
+    comments = YamlFile(file).comments(*path, "environment")
+    return {
+        name
+        for name, value in (own.application.get("environment") or {}).items()
+        if value is None or (value in _INVENTED and comments.get(name) == _PLACEHOLDER)
+    }
+
+
+def _description(own: Inventory) -> tuple[Path, tuple[str, ...]]:
+    """The description's file, and the keys that lead to it."""
     path = _path_in_file(own, "application")
     file = defining(path[0])
     if file is None or not file.resolve().is_relative_to(places.project().resolve()):
         raise SettingsError("This project describes no application.", hint="Run: bulkhead app.inspect PATH")
-    description = YamlFile(file)
-    for name, value in (plain or {}).items():
-        description.put(name, value, *path, "environment")
-    for name in secrets:
-        for key in ("secrets", "supplied_secrets") if supplied else ("secrets",):
-            if name not in (own.application.get(key) or ()):
-                description.append(name, *path, key)
-        if name in (own.application.get("environment") or ()):
-            description.remove(name, *path, "environment")
-    return file, description.text
+    return file, path
 
 
 def _by_hand(own: Inventory) -> str:

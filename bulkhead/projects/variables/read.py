@@ -1,41 +1,55 @@
-"""Reads variables from a `.env` file, or from Heroku's `config` output. No message shows a value."""
+"""Recognises the form in which a site's variables were exported, and reads it. No message shows a value."""
 
 from __future__ import annotations
 
 import codecs
-import io
 import json
 import re
-
-from dotenv.parser import Binding, parse_stream
-from dotenv.variables import Variable, parse_variables
+import textwrap
 
 from bulkhead.errors import SettingsError
+from bulkhead.projects.variables import env_file
 
 _NAME = r"[A-Za-z_][\w.-]*"
 _ROW = re.compile(rf"({_NAME}):(?: +|$)")
+_ASSIGNMENT = re.compile(r"(export )?[A-Z_][A-Z0-9_]*=[^=]")
 _COLOUR = re.compile(r"\x1b\[[0-9;]*m")
-# Heroku's title, and the warnings of its command line.
-_TITLE = re.compile(r"=== .*|\s*[\u203a\u00bb] .*")
+# The titles of Heroku and Dokku, the warnings of their command lines, and a shell's prompt.
+_TITLE = re.compile(r"(===|=====>|----->) .*|\s*[\u203a\u00bb!$] .*")
+# A value that is nothing but a reference. No quoting or format makes it a real value.
+_REFERENCE = re.compile(r"\$[A-Z_][A-Z0-9_]*|\$\{[A-Za-z_][^{}]*\}|\$\(\w+ .*\)")
 
 
-def variables(content: bytes, source: str) -> dict[str, str]:
-    """`source` names the file in errors."""
-    lines = _COLOUR.sub("", _decoded(content, source)).replace("\r\n", "\n").split("\n")
+def variables(
+    content: bytes, source: str, loader: str | None = None
+) -> tuple[dict[str, str], dict[str, str]]:
+    """The values, and warnings by name. `source` names the file in errors."""
+    text = _decoded(content, source)
+    lines = re.split(r"\r\n?|\n", _COLOUR.sub("", text))
     start = next((number for number, line in enumerate(lines) if _has_content(line)), len(lines))
     lines[:start] = [""] * start  # keeps the numbers of the lines
     first = "".join(lines[start : start + 1]).lstrip()
-    if first.startswith("{"):
-        result = _from_json("\n".join(lines), source)
-    elif _ROW.match(first):
-        result = _from_table(lines[start:], source)
+    warnings: dict[str, str] = {}
+    if "\0" in text:
+        values = _from_records(text.removesuffix("\n").removesuffix("\0").split("\0"), source)
+    elif re.match(r"\{|\[(?!\w+\])", first):
+        values = _from_json("\n".join(lines), source)
+    elif _ROW.match(first) and not loader:
+        values, warnings = _from_table(lines[start:], start + 1, source)
     else:
-        result = _from_dotenv("\n".join(lines), source)
-    if not result:
+        values, warnings = env_file.variables("\n".join(lines), source, loader)
+    if not values:
         raise SettingsError(
             f"{source} has no variables.", hint="Pass a .env file, or `heroku config --json`."
         )
-    return result
+    if len(values) > env_file.MAX_VARIABLES:
+        raise env_file.too_many(source)
+    if references := [name for name, value in values.items() if _REFERENCE.fullmatch(value)]:
+        raise SettingsError(
+            f"{source} has a reference instead of a value for {', '.join(references)}.",
+            hint="Write the value. If that text is meant, remove it and run: bulkhead secrets.set NAME.",
+        )
+    return values, warnings
 
 
 def _has_content(line: str) -> bool:
@@ -52,65 +66,62 @@ def _decoded(content: bytes, source: str) -> str:
         raise SettingsError(f"{source}, line {line}, is not in UTF-8.", hint="Save it as UTF-8.") from None
 
 
-def _from_json(text: str, source: str) -> dict[str, str]:
-    try:
-        values = json.loads(text)
-    except json.JSONDecodeError as error:
-        raise SettingsError(
-            f"{source}, line {error.lineno}, is not valid JSON.", hint="Save `heroku config --json` again."
-        ) from None
-    if nested := [name for name, value in values.items() if not isinstance(value, str | None)]:
-        raise SettingsError(f"{source}: the value of {nested[0]} is not text.", hint="Put it in quotes.")
-    return {name: value or "" for name, value in values.items()}
-
-
-def _from_table(lines: list[str], source: str) -> dict[str, str]:
-    """Heroku aligns the values. Any other line continues the value before it, such as a key in PEM format."""
-    rows = [_ROW.match(line) for line in lines]
-    column = next((row.end() for row in rows if row and row.end() < len(row.string)), 0)
-    values: dict[str, str] = {}
-    name = ""
-    for line, row in zip(lines, rows, strict=True):
-        if row and row.end() in (column, len(line)):
-            values[name := row[1]] = line[row.end() :]
-        elif not name or (row and row[1].isupper()):
+def _from_records(records: list[object] | list[str], source: str) -> dict[str, str]:
+    """The output of `env -0`, or the list `Env` of `docker inspect`."""
+    values = {}
+    for number, record in enumerate(records, 1):
+        if not isinstance(record, str) or not re.match(r"[^\s=]+=", record):
             raise SettingsError(
-                f"{source} is not aligned like the output of `heroku config`, so its values are ambiguous.",
-                hint="Pass `heroku config --json`, or write NAME=value on each line.",
+                f"{source}: entry {number} is not NAME=value.",
+                hint="Export the variables again, as docs/settings.md shows.",
             )
-        else:
-            values[name] += f"\n{line}"
-    return {name: value.rstrip("\n") for name, value in values.items()}
-
-
-def _from_dotenv(text: str, source: str) -> dict[str, str]:
-    values: dict[str, str] = {}
-    for binding in parse_stream(io.StringIO(text)):
-        written = binding.original.string
-        line = binding.original.line + written[: len(written) - len(written.lstrip())].count("\n")
-        if binding.error or (binding.key and binding.value is None):
-            raise SettingsError(
-                f"{source}, line {line}, is not NAME=value.",
-                hint="Correct it, or put # before it. A value of several lines needs quotes.",
-            )
-        if binding.key:
-            values[binding.key] = _value(binding, values, f"{source}, line {line}")
+        name, _, values[name] = record.partition("=")
     return values
 
 
-def _value(binding: Binding, earlier: dict[str, str], place: str) -> str:
-    """Refuses what loaders disagree about, because a wrong key would go unnoticed."""
-    value, quote = binding.value or "", binding.original.string.partition("=")[2].lstrip(" \t")[:1]
-    hint = "Write its final value in single quotes. From Heroku, pass `heroku config --json`."
-    if quote == "'":
-        return value
-    if quote == '"' and re.search(r"\\[$`!]", value):
-        raise SettingsError(f"{place}: a backslash in {binding.key} may be an escape, or not.", hint=hint)
-    parts = list(parse_variables(value))
-    if any(
-        isinstance(part, Variable) and part.name not in earlier and part.default is None for part in parts
-    ):
+def _from_json(text: str, source: str) -> dict[str, str]:
+    try:
+        values = json.loads(text, parse_int=float)  # int() raises its own error for many digits
+    except json.JSONDecodeError as error:
         raise SettingsError(
-            f"{place}: {binding.key} refers to a variable that no earlier line sets.", hint=hint
-        )
-    return "".join(part.resolve(earlier) for part in parts)
+            f"{source}, line {error.lineno}, is not valid JSON.", hint="Export the variables again."
+        ) from None
+    except RecursionError:
+        raise SettingsError(f"{source} is nested too deeply.", hint='Pass {"NAME": "value", ...}.') from None
+    if isinstance(values, list):
+        return _from_records(values, source)
+    if nested := [name for name, value in values.items() if not isinstance(value, str | None)]:
+        raise SettingsError(f"{source}: the value of {nested[0][:60]} is not text.", hint="Put it in quotes.")
+    return {name: value for name, value in values.items() if value is not None}
+
+
+def _from_table(lines: list[str], first_line: int, source: str) -> tuple[dict[str, str], dict[str, str]]:
+    """Heroku and Dokku align the values. Any other line continues the value before it, such as a key in PEM
+    format."""
+    lines = textwrap.dedent("\n".join(lines)).split("\n")
+    rows = [_ROW.match(line) for line in lines]
+    column = next((row.end() for row in rows if row and row.end() < len(row.string)), 0)
+    cells: dict[str, list[str]] = {}
+    name = ""
+    for number, (line, row) in enumerate(zip(lines, rows, strict=True), first_line):
+        if row and row.end() in (column, len(line)):
+            cells[name := row[1]] = [line[row.end() :]]
+        elif not name or (row and row[1].isupper()) or _ASSIGNMENT.match(line):
+            raise SettingsError(
+                f"{source}, line {number}, is not aligned like the output of `heroku config`.",
+                hint="Export the variables as JSON. For a file of Docker Compose, add --loader compose.",
+            )
+        else:
+            cells[name].append(line)
+    values, warnings = {}, {}
+    for name, cell in cells.items():
+        while len(cell) > 1 and not _has_content(cell[-1]):
+            cell.pop()
+        values[name] = value = "\n".join(line.rstrip() for line in cell)
+        if len(cell) > 1:
+            warnings[name] = "has several lines. If text was copied along with the table, remove it"
+        elif value.startswith(("'", '"')):
+            warnings[name] = "keeps its quotes. For a file of Docker Compose, add --loader compose"
+        elif value and cell[0] != value.strip():
+            warnings[name] = "had spaces around it. Those at its end were dropped as padding"
+    return values, warnings

@@ -13,27 +13,35 @@ from bulkhead.config import inventory
 from bulkhead.config.inventory import Select
 from bulkhead.config.secrets import APPLICATION_SECRETS
 from bulkhead.config.sources.ansible_values import Verbatim, first_template
-from bulkhead.errors import SettingsError
+from bulkhead.errors import SettingsError, escaped
 from bulkhead.projects import vault
 from bulkhead.projects.variables import edit, read
+from bulkhead.projects.variables.loaders import LOADERS
 from bulkhead.projects.variables.plan import Plan, decide
 from bulkhead.terminal import screen, streams
 
-_MAX_BYTES = 10_000_000
+_MAX_BYTES = 2_000_000  # about as much as Linux gives a process
 _WIDTH = 100
 
 
-def operate(source: str | None, *, yes: bool, dry_run: bool, select: Select | None = None) -> None:
-    variables = read.variables(_content(source), source or "The input")
+def operate(
+    source: str | None, *, yes: bool, dry_run: bool, loader: str | None = None, select: Select | None = None
+) -> None:
+    if loader is not None and loader not in LOADERS:
+        raise SettingsError(f"There is no loader {loader!r}.", hint=f"Use one of: {', '.join(LOADERS)}.")
+    variables, warnings = read.variables(_content(source), source or "The input", loader)
     own, secrets = inventory.load(select), vault.opened()
-    plan = decide(variables, own.application, own.variables.get("application_environment") or ())
+    varying, placeholders = own.variables.get("application_environment") or {}, edit.placeholders(own)
+    plan = decide(variables, own.application, varying, placeholders)
     file, description = edit.described(own, secrets=plan.secrets, plain=plan.plain)
     parent = own.footprint.identifier(APPLICATION_SECRETS)
     present = secrets.values.get(parent) or {}
     values = {name: Verbatim(text) if first_template(text) else text for name, text in plan.secrets.items()}
     edited = secrets.completed(secrets.values | {parent: present | values}, vault=False)
 
-    print(*_summary(plan, own, present, file), sep="\n")
+    print(escaped("\n".join(_summary(plan, own, present, file, placeholders - {*varying}))))
+    for warning in _warnings(plan, own, warnings):
+        print(escaped(f"Warning: {warning}"))
     if dry_run or not (plan.secrets or plan.plain):
         print("Nothing was changed.")
         return
@@ -57,11 +65,13 @@ def _content(source: str | None) -> bytes:
     except OSError as error:
         raise SettingsError(f"Cannot read {source}: {error.strerror}.", hint="Pass a .env file.") from None
     if len(content) > _MAX_BYTES:
-        raise SettingsError("The input has more than 10 MB.", hint="Pass a .env file.")
+        raise SettingsError(f"{source or 'The input'} is larger than 2 MB.", hint="Pass a .env file.")
     return content
 
 
-def _summary(plan: Plan, own: inventory.Inventory, present: Mapping[str, Any], file: Path) -> Iterator[str]:
+def _summary(
+    plan: Plan, own: inventory.Inventory, present: Mapping[str, Any], file: Path, placeholders: set[str]
+) -> Iterator[str]:
     def section(title: str, names: list[str]) -> list[str]:
         lines = textwrap.wrap(", ".join(names), _WIDTH, initial_indent="  ", subsequent_indent="  ")
         return [f"{title}:", *lines] if names else []
@@ -74,10 +84,22 @@ def _summary(plan: Plan, own: inventory.Inventory, present: Mapping[str, Any], f
     )
     for reason, names in plan.left_out.items():
         yield from section(f"Left out, because {reason}", [ascii(name)[1:-1][:60] for name in names])
-    described = own.application.get("secrets") or ()
+    missing = {*(own.application.get("secrets") or ())} - {name for name in present if present[name]}
     yield from section(
-        "Still without a value", [name for name in described if name not in {*present, *plan.secrets}]
+        "Still without a value", sorted((missing | placeholders) - {*plan.secrets, *plan.plain})
     )
-    key = next((name for name in described if name.endswith("SECRET_KEY")), None)
+
+
+def _warnings(plan: Plan, own: inventory.Inventory, doubts: Mapping[str, str]) -> Iterator[str]:
+    """`doubts`: the reader's warnings, by variable."""
+    names_by_text = {
+        "the description has another value, which stays. To change it, use settings.set": plan.overruled,
+        "may point to the old database, broker or cache, but the description asks for it": plan.old_services,
+    }
+    for name, text in doubts.items():
+        if name in plan.secrets or name in plan.plain:
+            names_by_text.setdefault(text, []).append(name)
+    yield from (f"{', '.join(names)}: {text}." for text, names in names_by_text.items() if names)
+    key = next((name for name in own.application.get("secrets") or () if name.endswith("SECRET_KEY")), None)
     if key and key not in plan.secrets:
-        yield f"Warning: there is no {key} to import, so the old site's logins will not be valid."
+        yield f"there is no {key} to import, so the old site's logins will not be valid."

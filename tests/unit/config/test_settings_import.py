@@ -5,6 +5,7 @@ import os
 import re
 import subprocess
 import sys
+import textwrap
 
 import pytest
 import yaml
@@ -18,26 +19,42 @@ from bulkhead.projects.variables.read import variables
 
 KEY, PEM = "a#b$c(d)=é", "-----BEGIN KEY-----\nProc-Type: 4\nAAAA\n-----END KEY-----"
 VALUES = {"EMPTY": "", "PEM": PEM, "SECRET_KEY": KEY}
-DOTENV = f'# production\n\nexport EMPTY=\nPEM="{PEM}"\nSECRET_KEY = {KEY}  # old\n'
+TABLE = f"EMPTY:      \nPEM:        {PEM}\nSECRET_KEY: {KEY}\n"
 FORMS = {
-    "dotenv": DOTENV,
-    "heroku": f"=== shop Config Vars\n\nEMPTY:      \nPEM:        {PEM}\nSECRET_KEY: {KEY}\n\n",
+    "dotenv": f"# production\n\nexport EMPTY=\nPEM=\"{PEM}\"\nSECRET_KEY = '{KEY}'\n",
+    "heroku": f"=== shop Config Vars\n\n{TABLE}\n",
     "coloured": f" \u203a Warning\nEMPTY:\n\x1b[32mPEM\x1b[39m:        {PEM}\nSECRET_KEY: {KEY}",
-    "heroku --shell": f"EMPTY=\nPEM={json.dumps(PEM)}\nSECRET_KEY='{KEY}'\n",
+    "copied": "$ heroku config\n" + TABLE.replace("\n", " \n") + "   \n# copied on Monday\n$ ",
+    "indented": textwrap.indent(TABLE, "    "),
+    "heroku --shell": f"EMPTY=\nPEM=\"{PEM}\"\nSECRET_KEY='{KEY}'\n",
     "heroku --json": json.dumps(VALUES, indent=2),
+    "dokku config:show": f"=====> shop env vars\n{TABLE}",
+    "dokku config:export": "".join(f"export {name}='{value}'\n" for name, value in VALUES.items()),
+    "docker inspect": json.dumps([f"{name}={value}" for name, value in VALUES.items()]),
 }
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+@pytest.mark.parametrize("newline", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("form", FORMS)
 def test_every_form_gives_the_same_values(form, newline, encoding):
-    assert variables(FORMS[form].replace("\n", newline).encode(encoding), ".env") == VALUES
+    assert variables(FORMS[form].replace("\n", newline).encode(encoding), ".env")[0] == VALUES
 
 
-def test_references_resolve_outside_single_quotes():
-    text = b"A=1\nB=${A}2\nC='${A}'\nD=${NONE:-4}\nA=5"
-    assert variables(text, ".env") == {"A": "5", "B": "12", "C": "${A}", "D": "4"}
+def test_environment_of_a_process_arrives_unchanged():
+    values = VALUES | {"ODD": " 'a' \\n ${B} # c\r\n"}
+    assert variables(subprocess.check_output(["env", "-0"], env=values), "env") == (values, {})
+
+
+def test_dokku_export_keeps_quotes_and_backslashes():
+    text = b"export A='it'\\''s\n# two'\nexport B='c:\\\\d\\'\nexport C='${A} x'\n"
+    assert variables(text, "env")[0] == {"A": "it's\n# two", "B": "c:\\\\d\\", "C": "${A} x"}
+
+
+def test_table_warns_of_quotes_spaces_and_several_lines():
+    values, warnings = variables(b'A: "abcdef"\nB: k3x9 \nC: x\nmore\nD: true\n', "table")
+    assert values == {"A": '"abcdef"', "B": "k3x9", "C": "x\nmore", "D": "true"}
+    assert list(warnings) == ["A", "B", "C"]
 
 
 @pytest.mark.parametrize(
@@ -48,16 +65,49 @@ def test_references_resolve_outside_single_quotes():
         (b"A=1\nB=hunter2\xe9", "line 2"),
         (b'\nB="hunter2\\$"', "line 2"),
         (b"B=hunter2${HOME}", "line 1"),
+        (b"A=hunter2 #1\nB=1\nC=hunter2$$", "(?s)line 1.*line 3"),
         (b'{"A": "hunter2",\n}', "line 2"),
         (b'{"A": ["hunter2"]}', "A"),
-        (b"A: 1\nLONGER: hunter2", "aligned"),
+        (b'{"A": "hunter2", "KEY": "$KEY"}', "KEY"),
+        (b"KEY: ${KEY}", "KEY"),
+        (b"A: 1\nLONGER: hunter2", "line 2"),
+        (b"A: 1\nB=hunter2", "line 2"),
+        (b"A=1\0hunter2\0", "entry 2"),
         (b"# nothing\n", "no variables"),
+        pytest.param(b'{"A":' * 100_000, ".env", id="deep object"),
+        pytest.param(b"[" * 100_000, ".env", id="deep list"),
+        pytest.param(b'{"A": ' + b"1" * 5000 + b"}", "A", id="long number"),
+        pytest.param(b"A=1\n" * 10_001, "10,000", id="many"),
+        pytest.param(b"A=hunter2\n" + b"A=${A}${A}\n" * 60, "128 KiB", id="doubling"),
     ],
 )
 def test_ambiguous_input_is_refused_without_its_value(content, place):
     with pytest.raises(SettingsError, match=place) as refusal:
         variables(content, ".env")
     assert "hunter2" not in str(refusal.value)
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("RENDER_API_KEY", "rk_123"),
+        ("DB_PASSWORD", "p"),
+        ("REPORTS_URL", "postgres://u:p@h/d"),
+        ("DATABASE_URL", "postgres://u:p@h/d"),
+        ("SIGNUP", "true"),
+    ],
+)
+def test_described_secret_outranks_guesses(name, value):
+    assert decide({name: value}, {"secrets": [name]}, {}).secrets == {name: value}
+
+
+def test_required_settings_stay_in_the_description_unless_they_are_credentials():
+    plain = {"VAT_RATE": "0.25", "MAX_BYTES": "10485760", "RENDER_DPI": "300", "SENDER": "Shop <a@b.example>"}
+    plain |= {"PASSWORD_MIN_LENGTH": "12", "RATES": '{"eur": 1}', "SEARCH_URL": "redis://search"}
+    secret = {"SENTRY_DSN": "https://k@h/1", "MAIL": "smtp://u:p@h", "SMTP_PASS": "x", "DOOR_PIN": "1234"}
+    secret |= {"STRIPE_SK": "sk_live_51Habcdefgh12345678", "SLACK_WEBHOOK_URL": "https://h/a"}
+    plan = decide(plain | secret, {"environment": dict.fromkeys(plain | secret)}, {}, {*plain, *secret})
+    assert (plan.plain, plan.secrets, plan.old_services) == (plain, secret, ["SEARCH_URL"])
 
 
 def test_only_plainly_public_values_stay_out_of_the_vault():
@@ -73,7 +123,8 @@ def test_only_plainly_public_values_stay_out_of_the_vault():
         "lower": "1",
         "API_KEY": "",
     }
-    plan = decide(public | private | old | others, application, ["ALLOWED_HOSTS"])
+    plan = decide(public | private | old | others, application, {"ALLOWED_HOSTS": "{{ hosts }}"})
+    assert plan.overruled == ["DEBUG"]
     assert (plan.plain, plan.secrets) == (public, {**private, "DJANGO_SECRET_KEY": "k"})
     assert {name for names in plan.left_out.values() for name in names} == {*old, *others}
 

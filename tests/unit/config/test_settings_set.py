@@ -186,6 +186,7 @@ def test_setting_that_some_hosts_would_lose_is_refused(project):
     [
         ("a: {B: 1, C: 2}  # c\n", 'a: {B: "x", C: 2}  # c\n'),
         ("a:\r\n    B: |\r\n      long\r\n\r\n# c\r\n", 'a:\r\n    B: "x"\r\n\r\n# c\r\n'),
+        ("a:\r  C: 1\rz: 1\r", 'a:\r  C: 1\r  B: "x"\rz: 1\r'),
         ("a:\n  B:  # c\n", 'a:\n  B: "x"  # c\n'),
         ("a: {}  # c\nz: 1\n", 'a:  # c\n  B: "x"\nz: 1\n'),
         ("a:\n  # C: 2\nz: 1\n", 'a:\n  # C: 2\n  B: "x"\nz: 1\n'),
@@ -199,7 +200,7 @@ def test_edit_changes_nothing_else(tmp_path, before, after):
     file = YamlFile(tmp_path / "all.yml")
     if after is None:
         with pytest.raises(errors.SettingsError):
-            file.put("B", "x", "a")
+            file.put({"B": "x"}, "a")
     else:
-        file.put("B", "x", "a")
+        file.put({"B": "x"}, "a")
         assert file.text == after

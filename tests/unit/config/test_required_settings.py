@@ -1,0 +1,112 @@
+"""A required setting has no value until the operator gives one. No host is contacted."""
+
+import shutil
+
+import pytest
+import yaml
+
+from bulkhead.config import inventory
+from bulkhead.errors import SettingsError
+from bulkhead.projects.inspection.describe import describe
+from bulkhead.projects.inspection.text import text_of
+from tests.unit.config.test_inspection import STARTED, write
+from tests.unit.config.test_settings_set import DESCRIPTION, SHARED, project  # noqa: F401
+
+UNSET = "    VAT_RATE: null  # required\n    SENTRY_DSN:\n"
+INVENTED = """\
+    VAT_RATE: '0'  # the settings need a value
+    REQUIRE_2FA: 'False'  # the settings need a value
+    SENTRY_DSN: ''  # the settings need a value
+    EDITED: '7'  # the settings need a value
+    CHOSEN: '0'
+"""
+
+
+def describe_with(cluster, settings):
+    cluster.write(SHARED, DESCRIPTION.replace("  secrets:", f"{settings}  secrets:"))
+
+
+def run_import(cluster, text):
+    cluster.write("old.env", text)
+    cluster.run("settings.import", str(cluster.root / "old.env"), "--yes")
+
+
+@pytest.mark.parametrize(
+    ("statement", "name"),
+    [
+        ('VAT_RATE = env.float("VAT_RATE")', "VAT_RATE"),
+        ('REQUIRE_2FA = env.bool("REQUIRE_2FA")', "REQUIRE_2FA"),
+        ('RATES = env.json("RATES")', "RATES"),
+        ('SENDER = os.environ["SENDER"]', "SENDER"),
+        ('TOKEN_DAYS = env.int("TOKEN_DAYS")', "TOKEN_DAYS"),
+        ('KAFKA = env.list("KAFKA_HOSTS")', "KAFKA_HOSTS"),
+        ('MQTT = env("MQTT_BROKER_URL")', "MQTT_BROKER_URL"),
+        ('LEGACY = env("LEGACY_DB_HOST")', "LEGACY_DB_HOST"),
+        ('DEBUG = os.environ["TIER"] == "dev"', "TIER"),
+    ],
+)
+def test_inspection_invents_no_value(tmp_path, statement, name):
+    root = write(tmp_path, {"shop/settings.py": f"{STARTED}{statement}\n"})
+    application = yaml.safe_load(text_of(describe(root, None, "shop"), "../shop"))["application"]
+    assert application["environment"][name] is None
+
+
+@pytest.mark.real_programs
+def test_check_and_deploy_name_all_missing_values(project, capsys):  # noqa: F811
+    describe_with(project, UNSET)
+    project.write("inventories/production/group_vars/all/secrets.yml", "application_secrets: {}\n")
+    for command in ("check", "settings"):
+        project.run(command, code=2)
+        output = "".join(capsys.readouterr())
+        assert all(name in output for name in ("VAT_RATE", "SENTRY_DSN", "MAILER"))
+    with pytest.raises(SettingsError, match="SENTRY_DSN, VAT_RATE, MAILER"):
+        inventory.load().checked_application()  # the first step of a deploy
+
+
+@pytest.mark.real_programs
+def test_missing_secret_is_named(project, capsys):  # noqa: F811
+    project.write("inventories/production/group_vars/all/secrets.yml", "application_secrets: {}\n")
+    project.run("settings", code=2)
+    assert "MAILER" in capsys.readouterr().err
+
+
+@pytest.mark.real_programs
+def test_each_environment_can_supply_its_own_value(project):  # noqa: F811
+    describe_with(project, UNSET)
+    shutil.copytree(project.root / "inventories/production", project.root / "inventories/staging")
+    project.run("settings.set", "VAT_RATE=0.25", "SENTRY_DSN=")
+    assert project.deployed()["values"].items() >= {"VAT_RATE": "0.25", "SENTRY_DSN": ""}.items()
+    assert inventory.load().checked_application().environment == {"TZ": "UTC"}
+    assert inventory.load_environment("staging").unset_settings == ["SENTRY_DSN", "VAT_RATE"]
+    project.run("settings.unset", "VAT_RATE", code=2)
+
+
+@pytest.mark.real_programs
+@pytest.mark.parametrize("settings", [UNSET, INVENTED])
+def test_import_replaces_placeholders(project, settings):  # noqa: F811
+    describe_with(project, settings)
+    run_import(project, "VAT_RATE=0.25\nREQUIRE_2FA=True\nSENTRY_DSN=https://k@h/1\n")
+    deployed = project.deployed()
+    assert deployed["values"].items() >= {"VAT_RATE": "0.25", "REQUIRE_2FA": "True"}.items()
+    assert deployed["secrets"]["SENTRY_DSN"] == "https://k@h/1"
+    assert "SENTRY_DSN" not in deployed["values"]
+
+
+@pytest.mark.real_programs
+def test_import_keeps_chosen_values_and_warns(project, capsys):  # noqa: F811
+    describe_with(project, INVENTED)
+    run_import(project, "VAT_RATE=0\n")
+    run_import(project, "VAT_RATE=1\nEDITED=1\nCHOSEN=1\n")
+    assert project.deployed()["values"].items() >= {"VAT_RATE": "0", "EDITED": "7", "CHOSEN": "0"}.items()
+    assert "Warning: VAT_RATE, EDITED, CHOSEN" in capsys.readouterr().out
+
+
+@pytest.mark.real_programs
+def test_import_edits_files_with_cr_line_ends(project):  # noqa: F811
+    project.write(SHARED, DESCRIPTION.replace("\n", "\r"))
+    project.write(
+        "inventories/production/group_vars/all/secrets.yml", "application_secrets:\r  MAILER: x\rz: 1\r"
+    )
+    run_import(project, "SIGNUP=true\nAPI_KEY=k\n")
+    deployed = project.deployed()
+    assert (deployed["values"]["SIGNUP"], deployed["secrets"]) == ("true", {"MAILER": "x", "API_KEY": "k"})
