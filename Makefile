@@ -97,11 +97,11 @@ image: check-image
 .PHONY: lock
 lock: env ## Lock the dependencies of pyproject.toml in requirements.txt and tests/schema/requirements
 	@lock() { .venv/bin/uv pip compile --quiet --generate-hashes --custom-compile-command 'make lock' "$$@"; }
-	lock --universal --python-version 3.11 --group dev pyproject.toml -o requirements.txt
-	lock --python-version 3.11 --group django42 -o tests/schema/requirements/django42.txt
-	lock --python-version 3.11 --group django52 -o tests/schema/requirements/django52.txt
-	lock --python-version 3.13 --group django61 -o tests/schema/requirements/django61.txt
-	lock --python-version 3.11 --group libraries --no-emit-package django -o tests/schema/requirements/libraries.txt
+	lock --universal --group dev pyproject.toml -o requirements.txt
+	lock --python-version 3.12 --group django42 -o tests/schema/requirements/django42.txt
+	lock --group django52 -o tests/schema/requirements/django52.txt
+	lock --group django61 -o tests/schema/requirements/django61.txt
+	lock --python-version 3.12 --group libraries --no-emit-package django -o tests/schema/requirements/libraries.txt
 
 .PHONY: clean
 clean: down ## Remove the lab, its images and the Python environments

@@ -1,7 +1,5 @@
 """Errors that operators see, with their exit codes (docs/operations.md lists them)."""
 
-from __future__ import annotations
-
 import re
 
 # Control characters other than tab and line feed, and bidirectional overrides.

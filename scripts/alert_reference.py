@@ -1,7 +1,5 @@
 """Writes the tables and runbooks of docs/alerts.md from the alerting rules and bulkhead/node/metrics."""
 
-from __future__ import annotations
-
 import re
 import sys
 import textwrap

@@ -47,8 +47,9 @@ jobs:
     timeout-minutes: 20
     steps:
       - *checkout
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
       - run: |
-          pipx install .
+          pip install .
           bulkhead new "$RUNNER_TEMP/cluster" && cd "$RUNNER_TEMP/cluster"
           bulkhead --env production secrets
           bulkhead secrets.rekey

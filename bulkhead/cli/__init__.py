@@ -3,8 +3,6 @@
 Commands import their modules lazily, so that `status` does not pay for the imports of `deploy`.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 

@@ -3,8 +3,6 @@
 A line that runs several commands stays as it is, so every line that Invoke accepts keeps its meaning.
 """
 
-from __future__ import annotations
-
 import difflib
 import shlex
 from collections.abc import Sequence

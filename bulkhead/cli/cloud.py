@@ -1,7 +1,5 @@
 """Commands for the hosts and network of a cloud environment."""
 
-from __future__ import annotations
-
 from invoke.collection import Collection
 from invoke.context import Context
 

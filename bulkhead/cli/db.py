@@ -1,7 +1,5 @@
 """Commands for the PostgreSQL cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from invoke.collection import Collection

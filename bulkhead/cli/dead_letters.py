@@ -1,7 +1,5 @@
 """Commands for the messages that no worker could process."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from invoke.collection import Collection

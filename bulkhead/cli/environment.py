@@ -1,7 +1,5 @@
 """Selects the environment that a command works on."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Commands for pairs of filers."""
 
-from __future__ import annotations
-
 from invoke.collection import Collection
 from invoke.context import Context
 

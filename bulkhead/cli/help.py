@@ -1,7 +1,5 @@
 """The text of `bulkhead COMMAND --help`: usage, operands, options and an example."""
 
-from __future__ import annotations
-
 import inspect
 import textwrap
 from typing import Any

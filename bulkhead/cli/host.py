@@ -1,7 +1,5 @@
 """Commands that add, replace and remove hosts."""
 
-from __future__ import annotations
-
 from invoke.collection import Collection
 from invoke.context import Context
 

@@ -1,7 +1,5 @@
 """Commands for load balancers and their virtual IPs (VIPs)."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

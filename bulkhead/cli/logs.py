@@ -1,7 +1,5 @@
 """`bulkhead logs`."""
 
-from __future__ import annotations
-
 import time
 
 from invoke.context import Context

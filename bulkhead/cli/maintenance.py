@@ -1,7 +1,5 @@
 """Commands for maintenance mode."""
 
-from __future__ import annotations
-
 from invoke.collection import Collection
 from invoke.context import Context
 

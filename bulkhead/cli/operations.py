@@ -1,7 +1,5 @@
 """Commands that inspect or change a cluster."""
 
-from __future__ import annotations
-
 from invoke.context import Context
 
 from bulkhead.cli import lb

@@ -4,8 +4,6 @@ Invoke and Fabric add options for their own `run`, and accept them after every c
 do not use that `run`, so `--dry` alone would not stop them from acting.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Any

@@ -1,7 +1,5 @@
 """`bulkhead` itself: options before the command, help, and errors in the command line."""
 
-from __future__ import annotations
-
 import gc
 import re
 import shlex

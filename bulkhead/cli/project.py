@@ -1,7 +1,5 @@
 """Commands for a project, its environments and the lab."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from invoke.context import Context

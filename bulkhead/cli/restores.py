@@ -1,7 +1,5 @@
 """Commands that restore the PostgreSQL cluster from its backups."""
 
-from __future__ import annotations
-
 import shlex
 
 from invoke.context import Context

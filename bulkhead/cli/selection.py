@@ -1,11 +1,6 @@
 """The two meanings of `--app`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from bulkhead.config.inventory import Inventory, Select
+lazy from bulkhead.config.inventory import Inventory, Select
 
 ONE = "The application, if the cluster has several."
 ALL_OR_ONE = "Only this application, if the cluster has several."

@@ -1,22 +1,16 @@
 """Connects a command to the cluster. The imports wait until then, so that `--help` starts quickly."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from bulkhead.cluster.connections import Connections
-    from bulkhead.config.inventory import Inventory, Select
-    from bulkhead.operations.skeleton.operation import Operation
+lazy from bulkhead.cluster.connections import Connections, cluster
+lazy from bulkhead.config.inventory import Inventory, Select
+lazy from bulkhead.operations.skeleton.operation import Operation
 
 
 @contextmanager
 def connected(command: str = "", *, select: Select | None = None) -> Iterator[tuple[Inventory, Connections]]:
-    from bulkhead.cluster.connections import cluster
-
     with cluster(select) as (inventory, connections):
         for name in inventory.with_own_database if command.startswith("db.") else ():
             print(
@@ -32,7 +26,5 @@ def session(
     name: str, yes: bool, dry_run: bool, kind: str = "", *, select: Select | None = None
 ) -> Iterator[tuple[Operation, Connections]]:
     """Yields the first two arguments of an operation's function."""
-    from bulkhead.operations.skeleton.operation import Operation
-
     with connected(name, select=select) as (inventory, connections):
         yield Operation(inventory, name, yes, dry_run, kind), connections

@@ -1,7 +1,5 @@
 """Commands for the application's settings and the environment's secrets."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from invoke.collection import Collection

@@ -1,7 +1,5 @@
 """Commands for the object store."""
 
-from __future__ import annotations
-
 import shlex
 
 from invoke.collection import Collection

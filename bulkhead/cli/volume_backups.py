@@ -1,7 +1,5 @@
 """Commands for the backups of volumes."""
 
-from __future__ import annotations
-
 from invoke.context import Context
 
 from bulkhead.cli.session import session

@@ -1,7 +1,5 @@
 """The archive of bulkhead/node, which is the only way that code reaches a host (ADR 54)."""
 
-from __future__ import annotations
-
 import functools
 import shlex
 from dataclasses import dataclass

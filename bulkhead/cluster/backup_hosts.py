@@ -1,7 +1,5 @@
 """Reads from the hosts which of them have the backups, so that a converge leaves the repositories there."""
 
-from __future__ import annotations
-
 import shlex
 
 from bulkhead.cluster.connections import Connections

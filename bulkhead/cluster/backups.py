@@ -18,8 +18,6 @@ postgres-watch writes the third one every few seconds:
 Times are Unix timestamps, and `target` is text.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """The operator's S3 buckets: a source of uploads, and the test of a bucket for backups."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import uuid
@@ -9,14 +7,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import IO, Any
 
+lazy import boto3
+lazy from botocore.config import Config
+lazy from botocore.exceptions import BotoCoreError, ClientError
+
 from bulkhead.config.backups import BackupBucket, BackupPaths, UploadsBucket
 from bulkhead.errors import FailedError, RefusedError
 
 
 def _client(bucket: BackupBucket, keys: Sequence[str]) -> Any:
-    import boto3  # slow
-    from botocore.config import Config
-
     # With explicit keys, boto3 looks for no others.
     return boto3.client(
         "s3",
@@ -37,8 +36,6 @@ def verify_backup_bucket(
     bucket: BackupBucket, keys: Sequence[str], environment: str, *, needs_versioning: bool
 ) -> bool:
     """Uses the key as a backup does. Returns whether what it deletes stays as a version."""
-    from botocore.exceptions import BotoCoreError, ClientError
-
     client, prefix = _client(bucket, keys), BackupPaths(bucket.path).below("backup", environment)
     probe = {"Bucket": bucket.bucket, "Key": f"{prefix}test-{uuid.uuid4().hex}"}
     try:
@@ -63,7 +60,7 @@ def verify_backup_bucket(
         )
     try:
         client.delete_object(**probe, VersionId=version)
-    except (BotoCoreError, ClientError):
+    except BotoCoreError, ClientError:
         return bool(version != "null")
     return False
 
@@ -105,8 +102,6 @@ class SourceBucket:
 
     @contextlib.contextmanager
     def _reading(self, prefix: str) -> Iterator[None]:
-        from botocore.exceptions import BotoCoreError, ClientError
-
         try:
             yield
         except (BotoCoreError, ClientError) as error:

@@ -1,7 +1,5 @@
 """Pools of an application server whose threads are all in use (probes/busy.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The interface that operations use for a cloud. Each provider is a package, such as aws/."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
@@ -11,6 +9,7 @@ from bulkhead.config.cloud import Cloud
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.schema import plain
 from bulkhead.errors import SettingsError
+lazy from bulkhead.cluster.aws import Aws
 
 
 class Provider(Protocol):
@@ -68,7 +67,5 @@ def public_balancer(inventory: Inventory) -> Provider | None:
 
 def connect(environment: str, cloud: Cloud, backup_paths: BackupPaths | None = None) -> Provider:
     if cloud.provider == "aws":
-        from bulkhead.cluster.aws import Aws  # loads boto3, which takes a second
-
         return Aws(environment, cloud, backup_paths)
     raise SettingsError(f"There is no module for the cloud {cloud.provider!r}.")

@@ -1,7 +1,5 @@
 """The plans and hosts that operations and a cloud's package exchange."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,13 +1,14 @@
 """The targets of a cloud's load balancer, for `status`. Importing this loads neither boto3 nor pydantic."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass
 
 from bulkhead.cluster.cloud_model import Target
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import Error
+lazy from bulkhead.cluster.cloud import connect
+lazy from bulkhead.config.cloud import Cloud
+lazy from bulkhead.config.schema import plain
 
 
 @dataclass(frozen=True)
@@ -37,10 +38,6 @@ class Query:
         return self._result
 
     def _run(self, inventory: Inventory) -> None:
-        from bulkhead.cluster.cloud import connect  # slow imports, which other environments do not need
-        from bulkhead.config.cloud import Cloud
-        from bulkhead.config.schema import plain
-
         try:
             cloud = Cloud.model_validate(plain(inventory.variables["cloud"]))
             self._result = Targets(cloud.ports, connect(inventory.environment_name, cloud).targets())

@@ -3,8 +3,6 @@
 Commands use the SSH channel directly, because Fabric's runner sends standard input one character per 10 ms.
 """
 
-from __future__ import annotations
-
 import bisect
 import contextlib
 import logging
@@ -18,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Any, TypeVar
+from typing import IO, Any
 
 import paramiko
 from fabric import Connection
@@ -58,7 +56,6 @@ RECONNECT_SECONDS = 1.0
 CHUNK_BYTES = 64 * 1024
 ARCHIVE_ATTEMPTS = 3
 
-T = TypeVar("T")
 # With a Future, a command starts at once and gets its standard input later.
 Input = str | bytes | IO[bytes] | Future[str] | None
 
@@ -195,7 +192,7 @@ class Connections:
         finally:
             part.unlink(missing_ok=True)
 
-    def map_hosts(
+    def map_hosts[T](
         self,
         hosts: Iterable[Host],
         function: Callable[[Host], T],
@@ -397,7 +394,7 @@ def cluster(select: Select | None = None) -> Iterator[tuple[Inventory, Connectio
         yield inventory, connections
 
 
-def map_hosts(
+def map_hosts[T](
     hosts: Iterable[Host],
     function: Callable[[Host], T],
     *,
@@ -508,7 +505,7 @@ def _is_overloaded() -> bool:
     return runnable > 2 * (os.cpu_count() or 1)
 
 
-def answers_of(outcomes: Mapping[str, T | Error], *, doing: str) -> dict[str, T]:
+def answers_of[T](outcomes: Mapping[str, T | Error], *, doing: str) -> dict[str, T]:
     """The results of all hosts. Raises one error that names every host that failed."""
     failures = {name: outcome for name, outcome in outcomes.items() if isinstance(outcome, Error)}
     if failures:
@@ -531,7 +528,7 @@ def _feed(channel: paramiko.Channel, input: Input) -> None:
             while chunk := input.read(CHUNK_BYTES):
                 channel.sendall(chunk)
         channel.shutdown_write()
-    except (OSError, ValueError, EOFError, paramiko.SSHException):
+    except OSError, ValueError, EOFError, paramiko.SSHException:
         # The command exited and the caller closed `input`, or the connection is lost: the reader reports it.
         return
 

@@ -1,7 +1,5 @@
 """The dead letter queue, through a probe on any broker that responds."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """File systems of the hosts: their contents, and when they will be full. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -3,8 +3,6 @@
 It sends requests over SSH to a member, so that operators need access to SSH only.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any

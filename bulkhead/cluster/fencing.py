@@ -1,7 +1,5 @@
 """Reads the record of fenced hosts (config/fence.py) from the cluster."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from weakref import WeakKeyDictionary

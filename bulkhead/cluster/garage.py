@@ -1,7 +1,5 @@
 """A member of the object store, as garage-member on its host reports it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """A client for HAProxy's runtime API, over SSH, and a parser for its responses."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Mapping

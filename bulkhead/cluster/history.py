@@ -1,7 +1,5 @@
 """`bulkhead ledger`: the operations of this environment, latest last. Read-only."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """Sessions on the operator's terminal. They run OpenSSH, which handles its size, signals and escapes."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

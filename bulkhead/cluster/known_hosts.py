@@ -1,7 +1,5 @@
 """Reads known_hosts files as sshd(8) describes them, under SSH_KNOWN_HOSTS FILE FORMAT."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import functools
@@ -71,7 +69,7 @@ def why_not_certified(certificate: bytes, name: str, records: Iterable[Record]) 
         if not isinstance(parsed, SSHCertificate):
             return "it has no certificate"
         parsed.verify_cert_signature()
-    except (ValueError, InvalidSignature, UnsupportedAlgorithm):
+    except ValueError, InvalidSignature, UnsupportedAlgorithm:
         return "its certificate is not valid"
     signer = parsed.signature_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH)
     authority = base64.b64decode(signer.split()[1])

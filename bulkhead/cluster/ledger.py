@@ -5,8 +5,6 @@ are lines of JSON beside the releases. While an operation holds the environment'
 where all operators can read them (`bulkhead ledger`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import getpass
 import json

@@ -7,8 +7,6 @@ controller that sleeps during an operation cannot interfere with the next one wh
 tokens: Martin Kleppmann, "How to do distributed locking", 2016.)
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import secrets

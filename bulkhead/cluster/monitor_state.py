@@ -1,7 +1,5 @@
 """What a monitor reports to `bulkhead status` (node/monitors/probe.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime

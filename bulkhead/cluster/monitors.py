@@ -3,12 +3,10 @@
 Requests go through SSH, because both accept only the certificates of monitors.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlencode
 
 from bulkhead.cluster.programs import Probe, Runner, last_line
@@ -18,8 +16,6 @@ from bulkhead.errors import FailedError, HostError, SettingsError
 
 API = Probe("monitor_api")
 TIMEOUT_SECONDS = 30.0
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -98,7 +94,7 @@ def monitors_of(inventory: Inventory, runner: Runner) -> list[Monitor]:
     return [Monitor(runner, host) for host in hosts]
 
 
-def first_response(monitors: Iterable[Monitor], call: Callable[[Monitor], T]) -> T:
+def first_response[T](monitors: Iterable[Monitor], call: Callable[[Monitor], T]) -> T:
     """The result of the call on the first monitor where it succeeds."""
     errors = []
     for monitor in monitors:

@@ -1,7 +1,5 @@
 """The PostgreSQL cluster as Patroni's REST API reports it."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

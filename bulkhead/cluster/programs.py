@@ -6,8 +6,6 @@ The first argument of every call is the runner: `Connections` to read, `Actions`
 lock. Arguments are quoted for the shell.
 """
 
-from __future__ import annotations
-
 import json
 import posixpath
 import shlex

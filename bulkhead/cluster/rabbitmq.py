@@ -1,7 +1,5 @@
 """Parses the responses of RabbitMQ's management API on the cluster and its queues. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any

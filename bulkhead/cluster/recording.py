@@ -3,8 +3,6 @@
 Ansible's plugins write them into a directory that `bulkhead converge` names and then reads.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable

@@ -3,8 +3,6 @@
 The hosts need no route to each other. Nothing is written to a file, and a slow reader slows the writer down.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Alertmanager's silences, in the form of its API."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Opens SSH connections as OpenSSH would, only to hosts whose key is on record."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import functools
@@ -286,7 +284,7 @@ def _public_half(file: Path) -> bytes | None:
     for path in (file.with_name(f"{file.name}.pub"), file):
         try:
             return base64.b64decode(path.read_text().split()[1], validate=True)
-        except (OSError, ValueError, IndexError):
+        except OSError, ValueError, IndexError:
             continue
     return None
 
@@ -299,7 +297,7 @@ def _private_keys(files: Iterable[Path]) -> Iterator[paramiko.PKey]:
             contents = tuple(path.read_bytes() for path in (file, certificate) if path.exists())
             with _loading:
                 key = _load_key(file, contents)
-        except (OSError, ValueError, TypeError, paramiko.SSHException, paramiko.UnknownKeyType):
+        except OSError, ValueError, TypeError, paramiko.SSHException, paramiko.UnknownKeyType:
             continue
         yield key
 

@@ -4,8 +4,6 @@ Only ssh interprets the settings. This reads just enough to know whether two loo
 that they can if in doubt.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field

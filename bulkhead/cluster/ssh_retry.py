@@ -3,20 +3,15 @@
 OpenSSH's ConnectionAttempts does not cover them. Ansible's strategy loads this: import no paramiko.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 RETRY_SECONDS = 3.0
 PAUSE_SECONDS = 0.25
 
-T = TypeVar("T")
 
-
-def retry_dropped(connect: Callable[[], T], is_dropped: Callable[[Exception], bool]) -> T:
+def retry_dropped[T](connect: Callable[[], T], is_dropped: Callable[[Exception], bool]) -> T:
     """The result of `connect`. Raises other errors at once, and a drop after RETRY_SECONDS."""
     deadline = None
     while True:

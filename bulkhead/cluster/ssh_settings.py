@@ -1,8 +1,6 @@
 """The SSH settings of a host, from the inventory's variables, as Ansible reads them, and from the user's
 OpenSSH configuration (`ssh -G`)."""
 
-from __future__ import annotations
-
 import functools
 import getpass
 import os
@@ -207,7 +205,7 @@ def _host_blocks(arguments: tuple[str, ...]) -> list[ssh_patterns.Block] | None:
         ).stderr
         files = re.findall(r"^debug1: Reading configuration data (.+)$", log, re.MULTILINE)
         return ssh_patterns.blocks_of((project() / file).read_text() for file in files)
-    except (OSError, ValueError, subprocess.SubprocessError):
+    except OSError, ValueError, subprocess.SubprocessError:
         return None  # client_settings() reports the cause
 
 

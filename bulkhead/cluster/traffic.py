@@ -5,15 +5,13 @@ The clocks of hosts and this machine may differ by minutes. So each response inc
 outcomes are converted to unix_now() of this machine.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe
@@ -81,10 +79,7 @@ class Second:
     p99_ms: float
 
 
-Outcome = TypeVar("Outcome", Request, Task)
-
-
-class Journals(Generic[Outcome]):
+class Journals[Outcome: (Request, Task)]:
     """Reads the outcomes since start() from the journals of some hosts."""
 
     def __init__(

@@ -1,7 +1,5 @@
 """A member of the cache, as valkey-member on its host reports it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -8,8 +8,6 @@ bulkhead/node/volume_backup writes a file for each volume, in /var/lib/bulkhead-
 Times are Unix timestamps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any

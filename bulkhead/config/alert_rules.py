@@ -1,7 +1,5 @@
 """Combines Bulkhead's alerting rules with the operator's (docs/monitoring.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import Any

@@ -4,8 +4,6 @@ Roles, preflight and operations all see an application through `overlay`. `bulkh
 so it must not import pydantic.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -54,7 +54,7 @@ class BackupBucket(Model):
     secret: SecretName | None = Field(None, description="Name of the secret that holds the secret key.")
 
     @model_validator(mode="after")
-    def _has_key_and_secret(self) -> "BackupBucket":
+    def _has_key_and_secret(self) -> BackupBucket:
         if (self.key is None) != (self.secret is None):
             raise PydanticCustomError("form", "must have both key and secret, or neither")
         return self

@@ -134,7 +134,7 @@ class Cloud(Model):
     )
 
     @model_validator(mode="after")
-    def _has_a_cluster(self) -> "Cloud":
+    def _has_a_cluster(self) -> Cloud:
         for problem in self._problems():
             raise PydanticCustomError("form", "must have {what}", {"what": problem})
         return self

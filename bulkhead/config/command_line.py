@@ -1,7 +1,5 @@
 """Command lines for hints."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -115,7 +115,7 @@ class Volume(Model):
     )
 
     @model_validator(mode="after")
-    def _has_all_filer_fields(self) -> "Volume":
+    def _has_all_filer_fields(self) -> Volume:
         if self.local and self.filer:
             raise PydanticCustomError("form", "cannot be local and have a filer")
         if len({self.filer is None, self.device is None, self.export is None}) > 1:

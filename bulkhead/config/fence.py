@@ -4,8 +4,6 @@ Fenced hosts may return with their old data and elect a primary among themselves
 were replaced, so all other hosts keep the record (role fencing). The one with the highest serial wins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass
 from typing import Any

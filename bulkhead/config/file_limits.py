@@ -3,8 +3,6 @@
 Parsers recurse: deep nesting raises RecursionError in PyYAML, and crashes the process in libyaml.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ The first application has the names that a cluster with one application always h
 this module, so it must not import pydantic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ Operations accept literal values only, and report a template as an error. `Inven
 variables that may have templates.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -1,13 +1,10 @@
 """Logins that a rotation has replaced, and that services may still have (docs/passwords.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from bulkhead.config.inventory import Host
+lazy from bulkhead.config.inventory import Host
 
 # Both are also in inventories/shared/group_vars/all/logins.yml.
 LOGIN_SUFFIX = "login_suffix"

@@ -4,8 +4,6 @@ All of it follows from `cloud` alone. So a host that is replaced gets its addres
 change.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What the monitors scrape, from the tier records. Ansible and `bulkhead status` both use it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

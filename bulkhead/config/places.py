@@ -3,8 +3,6 @@
 In a checkout both are its root. Installed, Bulkhead's files are inside the package.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Files with secrets."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """bulkhead.toml: the settings of a project that belong to no environment."""
 
-from __future__ import annotations
-
 import os
 import tomllib
 from typing import Any

@@ -1,7 +1,5 @@
 """Which series of RabbitMQ a project has chosen, and which one wrote a broker's data."""
 
-from __future__ import annotations
-
 import re
 
 Series = tuple[int, int]

@@ -37,7 +37,7 @@ class Email(AlertReceiver):
     tls: Annotated[bool, Field(strict=True)] = Field(True, description="`false` for a relay without TLS.")
 
     @model_validator(mode="after")
-    def _protects_password(self) -> "Email":
+    def _protects_password(self) -> Email:
         if self.user and not self.tls:
             hint = "Remove `tls: false`, or the user."
             raise PydanticCustomError("form", "must have TLS to send a password", {"hint": hint})

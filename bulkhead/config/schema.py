@@ -98,7 +98,7 @@ def _problem(schema: dict[str, Any], raw: Any, detail: ErrorDetails, root: str, 
     for part in loc:
         try:
             current = current[part]
-        except (KeyError, IndexError, TypeError):
+        except KeyError, IndexError, TypeError:
             break
         source = origin(current) or source
     path = ".".join(filter(None, [root, *map(str, loc)]))

@@ -10,8 +10,6 @@ ANSIBLE_INVENTORY selects the environment. With --vault, Ansible's configuration
 printed.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import secrets

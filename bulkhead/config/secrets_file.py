@@ -1,7 +1,5 @@
 """A file with secrets: encrypted as a whole, by value, or not at all."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -3,8 +3,6 @@
 A host can be in several tiers. `bulkhead status` loads this module, so it must not import pydantic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal, Protocol

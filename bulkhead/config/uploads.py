@@ -3,8 +3,6 @@
 `bulkhead status` loads this module, so it must not import pydantic.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping, Sequence

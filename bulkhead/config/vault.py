@@ -1,7 +1,5 @@
 """Encrypts and decrypts texts with Ansible Vault."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Reads alerts and panels from a monitor, in the form that static/dashboard.js draws."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import math

@@ -1,7 +1,5 @@
 """The pages as Grafana dashboards, in its classic JSON model."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -3,8 +3,6 @@
 Queries use Grafana's variables: $__range, $__interval, $__rate_interval, and the page's filter.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Literal
 

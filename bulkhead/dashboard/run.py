@@ -1,7 +1,5 @@
 """The command: serves the dashboard until Ctrl-C, or exports it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

@@ -4,8 +4,6 @@ A token in the path keeps out other users of this machine and other sites in the
 browsers send it to every port. The browser only names a page, so it cannot send queries of its own.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -1,11 +1,9 @@
 """Chooses the monitor that the dashboard reads from."""
 
-from __future__ import annotations
-
 import queue
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.monitors import Monitor
@@ -14,8 +12,6 @@ from bulkhead.errors import CutOffError, Error, FailedError, TimedOutError
 
 HEDGE_SECONDS = 5.0
 STALE_SECONDS = 60
-
-T = TypeVar("T")
 
 
 class Source:
@@ -37,7 +33,7 @@ class Source:
         state = {"monitor": monitor.host.name, "now": clock.now, "stale": not _is_fresh(clock)}
         return state | data.page(monitor, view, clock.now)
 
-    def _choose(self, call: Callable[[Monitor], T], is_current: Callable[[T], bool]) -> tuple[Monitor, T]:
+    def _choose[T](self, call: Callable[[Monitor], T], is_current: Callable[[T], bool]) -> tuple[Monitor, T]:
         """The first current result, or else an outdated one. Raises FailedError if no monitor responds."""
         outdated, errors = [], []
         preferred = self._preferred.get(call)
@@ -62,7 +58,7 @@ def _is_fresh(clock: data.Clock) -> bool:
     return clock.age is not None and clock.age <= STALE_SECONDS
 
 
-def _hedged(
+def _hedged[T](
     monitors: Sequence[Monitor], call: Callable[[Monitor], T]
 ) -> Iterator[tuple[Monitor, T | Exception]]:
     """Yields results as they arrive. Calls the next monitor when another result is wanted, or one is late.

@@ -198,7 +198,7 @@ def _has_network_for(variables: Mapping[str, Any], address: str) -> bool:
 def _parsed(variables: Mapping[str, Any]) -> list[Any] | None:
     try:
         return [ipaddress.ip_network(str(entry["network"])) for entry in variables["node_networks"]] or None
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
 
 

@@ -29,8 +29,8 @@ class Cluster:
     broken: Set[tuple[str, str]] = frozenset()
 
     # The same hosts with the variables of each additional application, and in those, the first one's.
-    additional: dict[str, "Cluster"] = field(default_factory=dict, repr=False, compare=False)
-    whole: "Cluster | None" = field(default=None, repr=False, compare=False)
+    additional: dict[str, Cluster] = field(default_factory=dict, repr=False, compare=False)
+    whole: Cluster | None = field(default=None, repr=False, compare=False)
 
     @property
     def applications(self) -> list[Application]:
@@ -116,7 +116,7 @@ class Cluster:
         for part in path:
             try:
                 value = value[part]
-            except (KeyError, IndexError, TypeError):
+            except KeyError, IndexError, TypeError:
                 break
             source = self.origin(value) or source
         return place(".".join([variable, *map(str, path)]), source)

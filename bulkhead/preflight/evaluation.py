@@ -1,7 +1,5 @@
 """Evaluates the variables that preflight's rules read, and runs the rules."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Hashable, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Lines of a project that have no effect any more."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 

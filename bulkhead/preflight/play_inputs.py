@@ -1,7 +1,5 @@
 """A play's inputs: Bulkhead's own files, the variables that it mentions, and the files that they name."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import re
@@ -77,7 +75,7 @@ def _file_digest(name: str) -> str:
             return ""
         with path.open("rb") as file:
             return hashlib.file_digest(file, "sha256").hexdigest()
-    except (OSError, RuntimeError, ValueError):  # no path, or one that no task can read either
+    except OSError, RuntimeError, ValueError:  # no path, or one that no task can read either
         return ""
 
 

@@ -1,7 +1,5 @@
 """Checks an inventory without a playbook run. Import and use it inside `ansible_runtime.running()`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ansible.constants import COLOR_ERROR, COLOR_WARN

@@ -5,8 +5,6 @@ many levels deep. Here they are evaluated from the bottom up, and their values r
 and applications share a result if the template and all its inputs are the same.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Hashable, Mapping

@@ -1,7 +1,5 @@
 """Typing mistakes that Ansible accepts: duplicate keys, and near misses of the names that Bulkhead reads."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 from difflib import get_close_matches

@@ -1,8 +1,6 @@
 """`bulkhead secrets.replace-ca`: changes the cluster's CA in three converges, so that hosts always trust
 each other. The secrets file records the stage, and a stage ends only with a successful converge."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from bulkhead.cluster.connections import Connections, answers_of

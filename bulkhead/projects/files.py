@@ -1,7 +1,5 @@
 """An operator's project: its directory and its secrets."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import secrets
@@ -16,6 +14,7 @@ from bulkhead.config.places import FILES, VAULT_PASSWORD, ansible_environment, p
 from bulkhead.config.private_file import replace_private
 from bulkhead.errors import SettingsError
 from bulkhead.terminal import streams
+lazy from bulkhead.config.secrets import main
 
 PROJECT_FILE = f"""\
 # Other versions of Bulkhead refuse to work here.
@@ -102,8 +101,6 @@ def secrets_path() -> tuple[Path, bool]:
 
 def make_secrets(file: str | None, *, rotate: bool = False, revoke: bool = False) -> int:
     """Generates missing secrets, and returns the exit code."""
-    from bulkhead.config.secrets import main
-
     load()  # reports an unreadable inventory before prompting for a password
     path, in_lab = (Path(file), False) if file else secrets_path()
     os.environ.update(ansible_environment())

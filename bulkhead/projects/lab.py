@@ -1,7 +1,5 @@
 """The lab: a full cluster on this machine, with its state in the operator's project."""
 
-from __future__ import annotations
-
 import os
 import platform
 import shutil

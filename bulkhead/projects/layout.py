@@ -1,7 +1,5 @@
 """The small layout: one or three hosts, each in every tier that the application needs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

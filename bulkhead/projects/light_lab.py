@@ -1,7 +1,5 @@
 """The light lab: as many small application servers as this machine holds, for tests of scale."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

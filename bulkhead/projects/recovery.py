@@ -5,8 +5,6 @@ CA's key, so the new vault is at the start of `secrets.replace-ca`. No host has 
 etcd either, so they are reset.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """`bulkhead secrets.rekey`: encrypts the secrets of all environments with a new vault password."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets
@@ -100,7 +98,7 @@ def _reencrypted(file: Path, vault: VaultLib) -> str:
 
     try:
         return _CIPHERTEXT.sub(again, file.read_bytes().decode())
-    except (AnsibleError, UnicodeDecodeError):
+    except AnsibleError, UnicodeDecodeError:
         raise SettingsError(
             f"{VAULT_PASSWORD} does not open {file}. Nothing was changed.",
             hint="Correct the password, or move that file out of the project meanwhile.",

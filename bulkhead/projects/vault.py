@@ -1,7 +1,5 @@
 """`bulkhead secrets.set` and `bulkhead secrets.edit`. They change the project, and no host."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import re
@@ -51,7 +49,7 @@ def set_secret(name: str, *, yes: bool = False, select: Select | None = None) ->
             if sys.stdin.isatty()
             else sys.stdin.buffer.read().decode("utf-8-sig")
         )
-    except (EOFError, UnicodeDecodeError):
+    except EOFError, UnicodeDecodeError:
         value = ""
     value = value.removesuffix("\n").removesuffix("\r")
     if not value or not fits(name, value):

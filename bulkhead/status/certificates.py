@@ -1,7 +1,5 @@
 """Certificates of hosts and CAs that have expired, will soon, or are being replaced."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 A code stands for one cause and has one severity. After a change, run `make docs`.
 """
 
-from __future__ import annotations
-
 from enum import Enum, unique
 
 CRITICAL = "critical"  # clients are affected

@@ -1,7 +1,5 @@
 """File systems that are filling up: the host, the contents and the time left."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.cluster import disks

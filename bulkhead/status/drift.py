@@ -1,7 +1,5 @@
 """Changes of the application's description that have not reached the hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bulkhead.config.description.own_settings import converged_fields, differing, own_settings

@@ -3,8 +3,6 @@
 Any fact may be missing, because this also runs while parts of the cluster are down.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

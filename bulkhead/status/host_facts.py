@@ -1,7 +1,5 @@
 """What the hosts report to `bulkhead status`. Each tier parses its own fields."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Hosts: whether they are reachable, the releases they run, and their failed units."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 

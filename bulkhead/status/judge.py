@@ -4,8 +4,6 @@ A finding is a cause. The effects of an unreachable host appear on the screen, b
 cluster as a whole lacks something.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Application hosts whose login a cluster service refuses."""
 
-from __future__ import annotations
-
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.status.codes import Code

@@ -1,7 +1,5 @@
 """Compares the members of etcd, Patroni, RabbitMQ, Valkey and Garage with the inventory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 

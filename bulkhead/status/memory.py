@@ -1,7 +1,5 @@
 """The applications' memory: use, peaks and OOM kills."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The running operation, and what an interrupted one has left behind."""
 
-from __future__ import annotations
-
 from bulkhead.cluster import history
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Operations

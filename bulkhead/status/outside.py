@@ -1,7 +1,5 @@
 """Requests through a virtual IP, as a client sends them, with the certificate checked."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import ssl

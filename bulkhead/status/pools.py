@@ -1,7 +1,5 @@
 """Pools and their servers, as each load balancer sees them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 

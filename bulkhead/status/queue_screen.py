@@ -4,8 +4,6 @@ Probes all brokers and workers in parallel, with one SSH command each, and uses 
 sees the most peers. The screen is therefore correct while any one of them is down.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import dataclass

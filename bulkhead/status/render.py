@@ -1,7 +1,5 @@
 """Renders the view for a terminal of 80 columns or more, or as plain text without a terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rich.console import Console, Group, RenderableType

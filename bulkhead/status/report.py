@@ -1,7 +1,5 @@
 """Everything that the screen and `--json` show."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any

@@ -1,21 +1,17 @@
 """The interface between `bulkhead status` and a tier: what to read, how to parse it, judge it and show it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from types import ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from rich.console import RenderableType
 
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.node.probing import Settings
 from bulkhead.status.judge import Judge
-
-if TYPE_CHECKING:
-    from rich.console import RenderableType
-
-    from bulkhead.status.pools import Pool, Seen
-    from bulkhead.status.report import View
+lazy from bulkhead.status.pools import Pool, Seen
+lazy from bulkhead.status.report import View
 
 Part = Callable[[Settings], object]  # a function of bulkhead/node, which the probe calls on the host
 Fields = dict[str, Any]

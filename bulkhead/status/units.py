@@ -1,7 +1,5 @@
 """Formats byte counts and durations for display."""
 
-from __future__ import annotations
-
 
 def byte_count(count: int | None) -> str:
     if count is None:

@@ -1,7 +1,5 @@
 """Pending security updates and reboots. They are notices: the cluster is healthy with them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bulkhead.config.problem import listed

@@ -1,7 +1,5 @@
 """Hosts that were last converged by another version of Bulkhead."""
 
-from __future__ import annotations
-
 from bulkhead.config.problem import listed
 from bulkhead.status.codes import Code
 from bulkhead.status.judge import Judge

@@ -1,7 +1,5 @@
 """Turns facts into everything that the screen shows. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Volume backups: their state and age."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The styles and tables that the sections of the screen share."""
 
-from __future__ import annotations
-
 import time
 
 from rich.console import Group, RenderableType

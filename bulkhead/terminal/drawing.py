@@ -1,7 +1,5 @@
 """Shared by the SVG charts of operations: size, colours, time axis, text."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Sequence
 from xml.sax.saxutils import escape

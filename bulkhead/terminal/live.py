@@ -1,7 +1,5 @@
 """Progress of an operation over many hosts: a live table on a terminal, lines elsewhere, or JSON."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -1,7 +1,5 @@
 """Progress lines and prompts."""
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -4,8 +4,6 @@ Every command runs inside `as_interrupt` (screen.py). A deploy and a drain repla
 (operations/skeleton/stop.py): they first finish the current step.
 """
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import threading

@@ -1,7 +1,5 @@
 """Standard output and error: they survive their readers, and their hints name the environment."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

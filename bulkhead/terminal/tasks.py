@@ -1,7 +1,5 @@
 """Turns functions into commands: their operands, options and exit codes."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import itertools
@@ -9,7 +7,7 @@ import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
-from typing import Any, ParamSpec
+from typing import Any
 
 import fabric
 from invoke.exceptions import Exit
@@ -18,7 +16,6 @@ from bulkhead.errors import CancelledError, Error, SettingsError
 from bulkhead.terminal import signals
 from bulkhead.terminal.streams import outlive_readers
 
-P = ParamSpec("P")
 OPERAND = re.compile(r"[0-9a-f]{12}")  # id of a release
 
 SEPARATOR = "\0"  # between the operands of a variadic task; no argument can contain it
@@ -81,7 +78,7 @@ def has_operand(argv: Sequence[str], task: str, *, behind_others: int = 0) -> bo
     )
 
 
-def operation(optional_operand: str = "", **options: str) -> Callable[[Callable[P, int | None]], Any]:
+def operation[**P](optional_operand: str = "", **options: str) -> Callable[[Callable[P, int | None]], Any]:
     """Turns a function into a task. `options` has the help text of each option that is not in SHARED_HELP.
 
     The function returns the exit code. An Error becomes a message and its exit code, without a traceback. A

@@ -1,7 +1,5 @@
 """Formats text for a terminal."""
 
-from __future__ import annotations
-
 
 def plural(count: int, noun: str) -> str:
     """`1 host`, `2 hosts`."""

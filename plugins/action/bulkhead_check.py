@@ -7,8 +7,6 @@ are shell commands that run as root and change nothing. They are stored on the h
     output_of  the play must run unless this prints what it prints now; place it before the covered tasks
 """
 
-from __future__ import annotations
-
 import shlex
 from typing import Any
 

@@ -6,8 +6,6 @@ a checkpoint removes the mark, every later run reports the path as changed and n
     end_of_play  true: this is the last of the play's `post_tasks`. Otherwise place it after `flush_handlers`
 """
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import Any

@@ -29,8 +29,6 @@ An entry:
 also counts as changed if an interrupted run has changed it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any

@@ -6,8 +6,6 @@ Ansible's own connection is no test, because open connections pass any rules. So
 Bulkhead's operations do. The host's part is roles/firewall/files/firewall.
 """
 
-from __future__ import annotations
-
 import contextlib
 from typing import Any
 

@@ -11,8 +11,6 @@ this uses the connections of Bulkhead's operations. If those cannot reach the ho
 and the role restarts the host without the hold.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

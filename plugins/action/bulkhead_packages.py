@@ -8,8 +8,6 @@ index. On a fresh host without them, a dry run lists the missing packages withou
     policy_rc_d  exit code of policy-rc.d during the installation: 101 keeps services from starting
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ It runs on the controller and connects to no host. Its argument `playbook`, rela
 is the playbook whose plays give roles to hosts.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

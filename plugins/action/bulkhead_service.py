@@ -5,8 +5,6 @@ It takes the module's arguments. The result has no `status`. If the unit's files
 read them, as after an interrupted run, systemd reads them again first.
 """
 
-from __future__ import annotations
-
 import shlex
 from typing import Any
 

@@ -8,8 +8,6 @@
 Returns the module's last result. Ansible's own `until` counts attempts, each of which can take minutes.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from typing import Any

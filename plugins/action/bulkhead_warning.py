@@ -3,8 +3,6 @@
 lines  one warning each
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from ansible.plugins.action import ActionBase

@@ -1,7 +1,5 @@
 """Output of playbooks in `converge` and `make up`: one line per play that has work, and complete failures."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Mapping

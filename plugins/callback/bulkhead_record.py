@@ -3,8 +3,6 @@
 A task without a rule here is uncovered, and its play always runs.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable, Iterator, Mapping
@@ -131,7 +129,7 @@ def checks_of(task: Any, arguments: Values, result: Values) -> list[Check]:
         if action in ("command", "shell"):
             return list(_command(task, arguments, result))
         return list(RULES[action](arguments, result))
-    except (UncoveredError, KeyError):  # KeyError: no rule, or a result that no_log hides
+    except UncoveredError, KeyError:  # KeyError: no rule, or a result that no_log hides
         return uncovered
 
 

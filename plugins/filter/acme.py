@@ -1,7 +1,5 @@
 """Filters for role acme."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json
@@ -17,7 +15,7 @@ def acme_thumbprint(account_key: str) -> str:
     """The JWK thumbprint (RFC 7638) of an account key, with which HTTP-01 responses end. It is public."""
     try:
         key = load_pem_private_key(str(account_key).encode(), password=None)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         key = None
     if not isinstance(key, ec.EllipticCurvePrivateKey) or key.curve.name != "secp256r1":
         raise AnsibleFilterError(

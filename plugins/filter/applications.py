@@ -1,7 +1,5 @@
 """Functions of bulkhead/config/applications.py as filters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

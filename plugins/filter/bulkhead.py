@@ -1,7 +1,5 @@
 """Functions of bulkhead/config as filters of the same names."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import json
@@ -82,7 +80,7 @@ def _nodes(context: Any) -> frozenset[HostCapacity]:
     cache = Path(constants.DEFAULT_LOCAL_TMP) / "bulkhead-nodes.json"
     try:
         return frozenset(HostCapacity(*fields) for fields in json.loads(cache.read_text()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         pass
     groups, hostvars = context.get("groups") or {}, context.get("hostvars") or {}
     app_servers, workers = _hosts_of(context, "app_servers"), _hosts_of(context, "workers")

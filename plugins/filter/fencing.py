@@ -1,7 +1,5 @@
 """Filters of role fencing."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Filters of role firewall."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Filters for the variables of role gunicorn."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -2,8 +2,6 @@
 HAProxy's configuration are defined here.
 """
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 import math

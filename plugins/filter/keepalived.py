@@ -1,7 +1,5 @@
 """Turns the inventory's virtual IPs (VIPs) into VRRP instances of role keepalived."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any

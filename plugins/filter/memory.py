@@ -1,7 +1,5 @@
 """Filters for the memory limits of role release (ADR 49)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Scrape targets, alerting rules and receivers for the roles monitor and exporters."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any

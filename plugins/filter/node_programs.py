@@ -1,7 +1,5 @@
 """Entries of `bulkhead_files` that install programs of bulkhead/node on a host (ADR 54)."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Filters of role postgres."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -1,7 +1,5 @@
 """Checks whether a host has data of another cluster, an unsafe cookie, or a version that cannot start."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Filters for the application's environment file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Filters for the variables of role repository_ssh."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

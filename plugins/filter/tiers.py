@@ -1,7 +1,5 @@
 """The tier records of bulkhead/config/tiers.py for playbooks and group_vars."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Functions of bulkhead/config/filers.py as filters for roles and group_vars."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """`query('per_application', 'VARIABLE')`: the variable's value for each application, the first one first."""
 
-from __future__ import annotations
-
 from collections import ChainMap
 from typing import Any
 

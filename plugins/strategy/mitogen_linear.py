@@ -4,8 +4,6 @@
 of Ansible or Mitogen is incompatible. BULKHEAD_WITHOUT_PATCHES=name,name leaves some out.
 """
 
-from __future__ import annotations
-
 import copy
 import functools
 import gc

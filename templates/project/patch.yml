@@ -25,6 +25,9 @@ jobs:
           ssh-key: ${{ secrets.SSH_KEY }}
           path: cluster
           persist-credentials: false
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+        with:
+          python-version: "3.15"
       - name: Install Bulkhead
         env:
           BULKHEAD_PACKAGE: ${{ vars.BULKHEAD_PACKAGE }}

@@ -3,8 +3,6 @@
 Each case is an environment of one Prometheus. That is fast, and shows that the rules keep environments apart.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

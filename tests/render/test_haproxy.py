@@ -1,8 +1,6 @@
 """Renders templates/haproxy/ for many kinds of cluster, and checks each with the hosts' version of
 HAProxy."""
 
-from __future__ import annotations
-
 import datetime
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The load balancers' health checks send requests as a browser does."""
 
-from __future__ import annotations
-
 import haproxy_render
 import pytest
 from test_haproxy import POOL, inputs, nodes

@@ -1,7 +1,5 @@
 """Renders the keepalived role's configuration for several kinds of cluster, and checks it with keepalived."""
 
-from __future__ import annotations
-
 import importlib.util
 import subprocess
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The request queue of an application server, run with the hosts' version of HAProxy."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

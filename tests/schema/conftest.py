@@ -39,10 +39,10 @@ def version(request):
 @pytest.fixture(scope="session")
 def python(version, tmp_path_factory):
     directory, base = tmp_path_factory.mktemp(version), sys.executable
-    if version == "django61" and sys.version_info < (3, 12):
+    if version == "django42":  # it supports no later Python
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(conda, "REQUIREMENTS", FILES / "roles/builder/files/conda-requirements.txt")
-            base = interpreter.chosen(directory, "3.13", os.environ)
+            base = interpreter.chosen(directory, "3.12", os.environ)
     requirements = (f"tests/schema/requirements/{name}.txt" for name in ("libraries", version))
     return loopback.virtualenv(directory / "venv", *requirements, base=base)
 

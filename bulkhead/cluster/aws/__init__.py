@@ -1,7 +1,5 @@
 """AWS: an environment in one region of one account."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Calls to AWS: time limits, retries, pages, and readable errors."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The network load balancer with the public addresses, and one target group for each port."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from typing import Any

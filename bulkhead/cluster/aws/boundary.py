@@ -1,7 +1,5 @@
 """The permissions boundary of the hosts' roles. An administrator creates it; Bulkhead only reads it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.cluster.aws import rights

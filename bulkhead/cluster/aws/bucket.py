@@ -1,7 +1,5 @@
 """Buckets for backups and releases. AWS creates them private and encrypted; Bulkhead adds versioning."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Security groups: one for each group of hosts, with the ports that others need."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

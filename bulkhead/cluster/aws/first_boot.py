@@ -1,7 +1,5 @@
 """What cloud-init does on a new host: the SSH user, and the program that publishes the host key."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

@@ -1,7 +1,5 @@
 """The interface for each kind of AWS resource, and the tags that identify resources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol

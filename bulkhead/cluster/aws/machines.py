@@ -1,7 +1,5 @@
 """Hosts and their data disks, which outlive them."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The network: VPC, internet gateway, routes, and a subnet in each zone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bulkhead.cluster.aws.kinds import Account, Fixed, Resource

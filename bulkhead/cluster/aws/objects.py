@@ -1,7 +1,5 @@
 """Files in a bucket."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from boto3.exceptions import Boto3Error

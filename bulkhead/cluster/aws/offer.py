@@ -1,7 +1,5 @@
 """A region's zones, instance types and Debian images."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from itertools import product

@@ -1,7 +1,5 @@
 """Everything that an environment needs in AWS, in the order of creation. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Every AWS permission that Bulkhead uses, and the calls that need it. The policies come from this table."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field

@@ -1,7 +1,5 @@
 """Roles and instance profiles: what the hosts of each group may do. No host has a key of the account."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable, Iterator

@@ -82,7 +82,7 @@ class Application(Model):
         "brackets: `uv.lock[s3,web]`.",
     )
     python: PythonVersion | None = Field(
-        None, description="Version of Python, from 3.11 to 3.14, in quotes. Default: Debian's."
+        None, description="Version of Python, from 3.11 to 3.15, in quotes. Default: Debian's."
     )
     wsgi: WsgiEntry | None = Field(
         None, description="`module:callable` of WSGI. An application has this, `asgi` or both."
@@ -199,7 +199,7 @@ class Application(Model):
         return completed(data)
 
     @model_validator(mode="after")
-    def _has_an_entry_point(self) -> "Application":
+    def _has_an_entry_point(self) -> Application:
         if self.wsgi is None and self.asgi is None:
             hint = "Add the entry point, for example: wsgi: mysite.wsgi:application."
             raise PydanticCustomError("form", "must have wsgi or asgi", {"hint": hint})

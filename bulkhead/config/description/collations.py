@@ -1,7 +1,5 @@
 """The languages of ICU, and those whose rules break common uses of text in Django."""
 
-from __future__ import annotations
-
 # As in ICU 78. PostgreSQL accepts any other with a warning, and sorts as `und`.
 LANGUAGES = frozenset(
     """

@@ -1,7 +1,5 @@
 """Settings that an application gets besides its own: URLs of its services, and aliases."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 from urllib.parse import quote, urlencode

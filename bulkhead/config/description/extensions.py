@@ -1,7 +1,5 @@
 """PostgreSQL's extensions: the Debian package of each, by the name for CREATE EXTENSION."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 

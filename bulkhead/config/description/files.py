@@ -103,7 +103,7 @@ class Media(Model):
     )
 
     @model_validator(mode="after")
-    def _has_one_location(self) -> "Media":
+    def _has_one_location(self) -> Media:
         if (self.volume is None) == (self.path is None):
             raise PydanticCustomError("form", "must have either volume or path")
         return self

@@ -42,7 +42,7 @@ VariableName = Annotated[str, form(r"[A-Z_][A-Z0-9_]*", "an environment variable
 VariableValue = Annotated[
     str, form(r"[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f]*", "text without control characters", 131072)
 ]
-PythonVersion = Annotated[str, form(r"3\.1[1-4](\.\d+)?", 'a version from "3.11" to "3.14"')]
+PythonVersion = Annotated[str, form(r"3\.1[1-5](\.\d+)?", 'a version from "3.11" to "3.15"')]
 # They become parts of the names of systemd units.
 QueueName = Annotated[
     str, form(r"[A-Za-z0-9][A-Za-z0-9_.-]*", "up to 64 letters, digits, dots, hyphens and underscores", 64)

@@ -7,8 +7,8 @@ from pydantic import Field
 from bulkhead.config.description.forms import RelativePath
 from bulkhead.config.schema import Model, form
 
-NODE = "22"
-NodeVersion = Annotated[str, form(r"[1-9]\d(\.\d+){0,2}", 'a version of Node.js such as "22"')]
+NODE = "26"
+NodeVersion = Annotated[str, form(r"[1-9]\d(\.\d+){0,2}", 'a version of Node.js such as "26"')]
 Script = Annotated[str, form(r"\w[\w:./-]*", "the name of a script in package.json")]
 PACKAGE = r"(@[a-z0-9][\w.-]*/)?[a-z0-9][\w.-]*"
 TOOL = rf"{PACKAGE}(@[\w.^~-]+)?"

@@ -3,8 +3,6 @@
 They take the plain description, because loading the models would slow down `bulkhead status`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable, Mapping, Sequence

@@ -25,7 +25,7 @@ class Route(Model):
     header: Header | None = Field(None, description="A header and its value.")
 
     @model_validator(mode="after")
-    def _has_a_condition(self) -> "Route":
+    def _has_a_condition(self) -> Route:
         if self.host is None and self.path is None and self.header is None:
             raise PydanticCustomError("form", "must have a host, a path or a header")
         return self
@@ -119,7 +119,7 @@ class HttpPool(_Pool):
     )
 
     @model_validator(mode="after")
-    def _can_limit_bodies(self) -> "HttpPool":
+    def _can_limit_bodies(self) -> HttpPool:
         if self.max_body_megabytes and not (self.buffered or self.buffer_chunked):
             hint = "Remove one of them: only the buffer can limit a body without a Content-Length."
             raise PydanticCustomError(

@@ -27,7 +27,7 @@ class Process(Model):
     )
 
     @model_validator(mode="after")
-    def _is_single_or_copied(self) -> "Process":
+    def _is_single_or_copied(self) -> Process:
         if self.single and self.copies > 1:
             raise PydanticCustomError("form", "must have either copies or single: true")
         return self
@@ -51,7 +51,7 @@ class Timer(Model):
     memory_megabytes: MemoryMegabytes = Field(256, description="Limit for one run (systemd MemoryMax).")
 
     @model_validator(mode="after")
-    def _has_one_schedule(self) -> "Timer":
+    def _has_one_schedule(self) -> Timer:
         if (self.every_seconds is None) == (self.cron is None):
             raise PydanticCustomError("form", "must have either every_seconds or cron")
         return self

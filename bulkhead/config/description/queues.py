@@ -47,7 +47,7 @@ class Schedule(Model):
     )
 
     @model_validator(mode="after")
-    def _has_one_schedule(self) -> "Schedule":
+    def _has_one_schedule(self) -> Schedule:
         if (self.every_seconds is None) == (self.cron is None):
             raise PydanticCustomError("form", "must have either every_seconds or cron")
         return self

@@ -1,7 +1,5 @@
 """An inventory as Ansible has parsed it. Import and use this module inside `ansible_runtime.running()`."""
 
-from __future__ import annotations
-
 import datetime
 import json
 import sys

@@ -5,8 +5,6 @@ inside `running()`. Nothing may import `ansible.cli`, which exits unless the loc
 streams block.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import io

@@ -1,7 +1,5 @@
 """Values of the inventory: verbatim text, references and templates."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Patches Ansible so that it compiles each template once."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Hashable
 from typing import Any

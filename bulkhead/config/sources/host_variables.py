@@ -4,8 +4,6 @@
 host's template read the address of every host that way, the time would grow with the square of their number.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -25,7 +23,7 @@ def values_of(name: str, hosts: Iterable[str], hostvars: Mapping[str, Any]) -> d
     file = Path(constants.DEFAULT_LOCAL_TMP) / f"bulkhead-{name}.json"
     try:
         cached = json.loads(file.read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         cached = {}
     values = {host: cached[host] if host in cached else hostvars[host].get(name) for host in hosts}
     unseen = {host: values[host] for host in values.keys() - cached.keys()}

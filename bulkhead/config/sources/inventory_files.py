@@ -1,7 +1,5 @@
 """Mistakes in the files of an inventory, which Ansible reports without their place or not at all."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from fnmatch import fnmatch
 from pathlib import Path

@@ -1,8 +1,6 @@
 """`bulkhead app.run`: runs a command of the application on one of its hosts, such as `manage.py
 createsuperuser`."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """`bulkhead dead-letters`: lists the messages that no worker could process, and retries or discards them."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """`bulkhead lb.failover` and `bulkhead lb.failback`: planned moves of virtual IPs."""
 
-from __future__ import annotations
-
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import VirtualAddress
 from bulkhead.operations.skeleton.operation import Operation

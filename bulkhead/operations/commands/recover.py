@@ -4,8 +4,6 @@ It is a sequence of other operations, each with its own lock and ledger entry. E
 missing, so repeating the command continues an interrupted recovery, and nothing that survived is replaced.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

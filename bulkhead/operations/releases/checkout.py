@@ -4,8 +4,6 @@ A few hosts record the last change to each file of the inventory and the overlay
 if it has made it, if its file is the same, or if the file's history in Git passes through it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import secrets
@@ -172,5 +170,5 @@ def _git(*arguments: str) -> bytes | None:
     try:
         command = ["git", "-C", str(project()), *arguments]
         return subprocess.run(command, capture_output=True, check=True, env=git.environment()).stdout
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return None

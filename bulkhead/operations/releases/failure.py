@@ -1,7 +1,5 @@
 """Turns a failed program on a host into an error that names the cause. Saves the full output to a file."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 The ledger remembers them, so this also holds for another operator's machine, and for CI.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """A release: its manifest and its layers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

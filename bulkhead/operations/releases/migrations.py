@@ -1,7 +1,5 @@
 """Reads the output of `release migrate`, and counts Django's migrations."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any

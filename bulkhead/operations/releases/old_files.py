@@ -1,7 +1,5 @@
 """Limits the timelines, reports and logs of failures in the release store."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

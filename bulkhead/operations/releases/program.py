@@ -1,7 +1,5 @@
 """Runs the release program on a host."""
 
-from __future__ import annotations
-
 import shlex
 
 from bulkhead.cluster.lock import Actions

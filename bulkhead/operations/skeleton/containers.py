@@ -1,7 +1,5 @@
 """Freezes, kills and starts the hosts of a lab, which are local podman containers."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

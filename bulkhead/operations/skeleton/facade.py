@@ -1,7 +1,5 @@
 """Base classes through which operations reach their hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Connections

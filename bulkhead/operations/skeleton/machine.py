@@ -1,7 +1,5 @@
 """Package upgrades and reboots, for rolling operations."""
 
-from __future__ import annotations
-
 import textwrap
 
 from bulkhead.cluster.waiting import retry_until

@@ -1,7 +1,5 @@
 """How a host permanently joins or leaves a tier. service.py handles temporary absences."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Parses and formats the target time of a restore."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
@@ -100,7 +98,7 @@ def _zone(name: str) -> tzinfo:
         return timezone(-offset if name[0] == "-" else offset)
     try:
         return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         raise SettingsError(
             f"{name!r} is not a known time zone.",
             hint="Use UTC, an offset such as +01:00, or a name such as Europe/Berlin.",

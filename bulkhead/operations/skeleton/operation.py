@@ -1,7 +1,5 @@
 """The steps that all operations share: plan -> show -> confirm -> act -> verify -> record."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field

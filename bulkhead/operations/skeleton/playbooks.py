@@ -1,7 +1,5 @@
 """Ansible's playbooks, run from the operator's project."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -20,6 +18,7 @@ from bulkhead.config.sources.ansible_runtime import running
 from bulkhead.errors import CancelledError, FailedError, SettingsError
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.terminal import signals
+lazy from bulkhead.preflight.report import report
 
 PLAYBOOKS = FILES / "playbooks"
 UPDATE_FIREWALLS = {"firewall_update_only": True}
@@ -30,8 +29,6 @@ def check() -> None:
     """Runs the rules of playbooks/preflight.yml in this process. Raises SettingsError for any problem."""
     check_files(groups="all")
     with running(quiet=False):
-        from bulkhead.preflight.report import report
-
         count = report(parse_sources(), PLAYBOOKS / "site.yml")
     if count:
         check_files()  # not before: Ansible ignores files of groups that do not exist

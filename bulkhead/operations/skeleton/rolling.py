@@ -4,8 +4,6 @@ It owns the plan, the gates, the ledger, signals, progress, the return to servic
 (operations/tiers) define what each of these means for their hosts.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

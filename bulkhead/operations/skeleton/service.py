@@ -1,8 +1,6 @@
 """The interface between a tier and the rolling runner: when a host can be spared, and how it leaves and
 returns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 

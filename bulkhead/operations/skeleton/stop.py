@@ -1,7 +1,5 @@
 """Lets Ctrl-C, a closed terminal or `kill` stop an operation where it is safe to stop."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Surveys the cluster: hosts, quorum members, and the addresses that the last converge wrote."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shlex

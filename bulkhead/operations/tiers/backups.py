@@ -1,7 +1,5 @@
 """Backup hosts and builders, which may have the only backups: how they restart, join and leave."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from bulkhead.config.backup_hosts import choose

@@ -1,7 +1,5 @@
 """How a cache host leaves service and returns. An in-sync replica takes over from the primary."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import partial

@@ -1,7 +1,5 @@
 """Registers how the hosts of each tier leave service, and how they join and leave the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from bulkhead.cluster.connections import Connections

@@ -1,7 +1,5 @@
 """Moves the volume of a pair of filers. The hosts decide whether that is safe (bulkhead/node/filers)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields
 

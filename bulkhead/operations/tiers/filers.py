@@ -1,7 +1,5 @@
 """Filers, which may have the only copy of a volume: how they restart, join and leave."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from bulkhead.config.filers import PAIR_UNITS, Pair, pairs_of

@@ -1,7 +1,5 @@
 """Monitors: how they restart, join and leave."""
 
-from __future__ import annotations
-
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.service import LiveTier, Service
 

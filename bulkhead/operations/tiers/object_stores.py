@@ -1,7 +1,5 @@
 """How a host of the object store leaves service and returns. It can spare one member at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from bulkhead.cluster.garage import GarageMember

@@ -1,7 +1,5 @@
 """Witnesses of the virtual IPs: how they restart, join and leave."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from bulkhead.operations.skeleton.membership import Membership

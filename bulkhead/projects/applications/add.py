@@ -1,7 +1,5 @@
 """`bulkhead app.add`: describes an additional application in the environment. It contacts no host."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

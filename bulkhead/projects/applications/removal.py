@@ -1,7 +1,5 @@
 """`bulkhead app.remove` stops an additional application, and `app.delete` deletes its data."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

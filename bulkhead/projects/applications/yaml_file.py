@@ -1,7 +1,5 @@
 """Edits mappings in the operator's inventory files, and keeps their comments."""
 
-from __future__ import annotations
-
 import functools
 import json
 import math

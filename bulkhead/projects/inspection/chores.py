@@ -1,7 +1,5 @@
 """What else the project's own deployment provides: cron jobs, entrypoint steps, Debian packages and mail."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

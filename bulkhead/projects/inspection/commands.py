@@ -1,7 +1,5 @@
 """The commands that a project starts on other platforms: Procfile, Compose, supervisor, uWSGI and systemd."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator
@@ -98,7 +96,7 @@ def _compose_services(layout: Layout) -> Iterator[tuple[str, dict[str, Any]]]:
         if re.search(r"^services:", text, re.MULTILINE):
             try:
                 services = yaml.safe_load(re.sub(r"!(override|reset)\b", "", text))["services"].items()
-            except (yaml.YAMLError, AttributeError, TypeError, KeyError, ValueError):
+            except yaml.YAMLError, AttributeError, TypeError, KeyError, ValueError:
                 continue
             yield from ((str(name), service) for name, service in services if isinstance(service, dict))
 

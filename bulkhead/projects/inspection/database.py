@@ -1,7 +1,5 @@
 """Points the overlay at the cluster's database, and maps the variables that the project's settings read."""
 
-from __future__ import annotations
-
 import ast
 import re
 

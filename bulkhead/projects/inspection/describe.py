@@ -1,7 +1,5 @@
 """Builds an application's description from its project's files."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import replace

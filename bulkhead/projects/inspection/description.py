@@ -1,10 +1,8 @@
 """An application's description: its values, some with a comment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 
 
 @dataclass(frozen=True)
@@ -14,7 +12,7 @@ class Line:
     is_open: bool = False  # only a proposal, which needs a decision first
 
 
-Lines: TypeAlias = dict[str, Line]
+type Lines = dict[str, Line]
 
 
 @dataclass

@@ -1,7 +1,5 @@
 """Reads a Dockerfile as a build for production sees it: with its variables, and only the stages it needs."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping

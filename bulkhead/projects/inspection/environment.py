@@ -1,7 +1,5 @@
 """Finds the environment variables that settings read, directly or through the common libraries."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator, Mapping
@@ -34,7 +32,7 @@ class Variable(NamedTuple):
 def constant(node: ast.AST | None) -> Any:
     try:
         return ast.literal_eval(node) if isinstance(node, ast.expr) else None
-    except (ValueError, TypeError, SyntaxError, MemoryError, RecursionError):
+    except ValueError, TypeError, SyntaxError, MemoryError, RecursionError:
         return UNKNOWN
 
 

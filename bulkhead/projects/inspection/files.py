@@ -1,7 +1,5 @@
 """Static files, uploads, and other directories that the application writes to."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -1,7 +1,5 @@
 """Finds the directories with a package.json that the project's pages need."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import PurePosixPath
@@ -136,7 +134,7 @@ def _served_dev_packages(settings: Settings, folder: PurePosixPath) -> list[str]
 def _manifest(layout: Layout, folder: PurePosixPath) -> dict[str, Any]:
     try:
         manifest = json.loads(layout.tree.text(folder / "package.json"))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return manifest if isinstance(manifest, dict) else {}
 

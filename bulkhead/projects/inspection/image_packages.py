@@ -1,7 +1,5 @@
 """What the project's container image installs: extras, groups, requirements files and npm packages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from itertools import pairwise

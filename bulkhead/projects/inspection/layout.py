@@ -1,7 +1,5 @@
 """Locates a project's manage.py, settings module and entry points."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

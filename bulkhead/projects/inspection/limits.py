@@ -1,7 +1,5 @@
 """The time limits of the project's requests and tasks, where they are longer than Bulkhead's."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Replaces a default cache that the hosts do not share with the cluster's Valkey."""
 
-from __future__ import annotations
-
 import re
 
 from bulkhead.node.app_check.state import CACHE_USERS

@@ -1,8 +1,6 @@
 """Generates the settings module that applies Bulkhead's settings. It is added to the source at build time
 (`application.overlay`), so the project itself is not modified."""
 
-from __future__ import annotations
-
 import re
 from pathlib import PurePosixPath
 

@@ -1,7 +1,5 @@
 """Finds the application's requirements file, its Python version, and the Debian packages that it needs."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import PurePosixPath
@@ -23,7 +21,7 @@ NEEDED: dict[str, tuple[str, str]] = {
     "mysqlclient": ("", "default-libmysqlclient-dev pkg-config"),
     "weasyprint": ("libpangoft2-1.0-0 libharfbuzz-subset0", ""),
 }
-PYTHONS = ("3.13", "3.14", "3.12", "3.11")  # Debian's first
+PYTHONS = ("3.13", "3.14", "3.15", "3.12", "3.11")  # Debian's first
 
 
 def decide(layout: Layout, description: Description) -> None:
@@ -86,7 +84,7 @@ def _extras(layout: Layout) -> list[str]:
     try:
         pyproject = tomllib.loads(layout.tree.text(layout.packages / "pyproject.toml"))
         return image_packages.python_extras(layout, pyproject)
-    except (ValueError, AttributeError, TypeError):  # reading the requirements reports an invalid file
+    except ValueError, AttributeError, TypeError:  # reading the requirements reports an invalid file
         return []
 
 

@@ -1,7 +1,5 @@
 """Evaluates paths in settings, such as `BASE_DIR / "staticfiles"`."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath

@@ -1,7 +1,5 @@
 """Gives the site's address to the project's own settings for it, whatever their defaults are."""
 
-from __future__ import annotations
-
 import ast
 import re
 

@@ -1,7 +1,5 @@
 """Points the project's uses of Redis at the cluster's Valkey, and Celery's broker at RabbitMQ."""
 
-from __future__ import annotations
-
 import ast
 import re
 

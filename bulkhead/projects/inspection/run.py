@@ -1,7 +1,5 @@
 """`bulkhead app.inspect`: generates an application's description from its project."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

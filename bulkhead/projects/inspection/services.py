@@ -1,7 +1,5 @@
 """Finds what runs besides the web server: Celery, its scheduler, and other long-running commands."""
 
-from __future__ import annotations
-
 import ast
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Analyzes a project's settings statically: what each depends on, and under which conditions."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Formats a description as compact YAML."""
 
-from __future__ import annotations
-
 import json
 import re
 import textwrap

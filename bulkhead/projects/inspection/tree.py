@@ -1,7 +1,5 @@
 """The files of a project, as text and as parsed Python."""
 
-from __future__ import annotations
-
 import ast
 import codecs
 import fnmatch
@@ -18,9 +16,6 @@ SKIPPED = {
     *(".git", ".hg", ".tox", ".venv", "venv", "env", "__pycache__", "node_modules", "site-packages"),
     *("build", "dist"),
 }
-# Python 3.14 allows `except A, B:`, which older ones cannot parse.
-_BARE_EXCEPT = re.compile(r"^(\s*except )(\w[\w.]*(?:, *\w[\w.]*)+)(?=:)", re.MULTILINE)
-_F_STRING = re.compile(r"""\br?fr?(["']).*\1""")
 
 
 class Tree:
@@ -67,19 +62,12 @@ class Tree:
 
     def _module(self, path: PurePosixPath) -> ast.Module:
         """The file as parsed Python; without statements if it is not valid."""
-        lines = _BARE_EXCEPT.sub(r"\1(\2)", self.text(path)).split("\n")
-        while True:
-            try:
-                with warnings.catch_warnings():
-                    warnings.simplefilter("ignore")
-                    return ast.parse("\n".join(lines))
-            except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
-                number = min(getattr(error, "lineno", None) or 1, len(lines))
-            self.unparsed.setdefault(path, number)
-            # Python 3.12 allows the same quotes inside an f-string. The rest of the file is still useful.
-            lines[number - 1], replaced = _F_STRING.subn("''", lines[number - 1], count=1)
-            if not replaced:
-                return ast.Module([], [])
+        try:
+            with warnings.catch_warnings(action="ignore"):
+                return ast.parse(self.text(path))
+        except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
+            self.unparsed[path] = getattr(error, "lineno", None) or 1
+            return ast.Module()
 
     def find(self, module: str, bases: Sequence[PurePosixPath]) -> PurePosixPath | None:
         """The file of a Python module below one of the directories."""

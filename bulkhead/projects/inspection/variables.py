@@ -1,7 +1,5 @@
 """Sets the settings that Bulkhead manages, and the variables that the project's settings require."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """The files of a new project's environment, and what the operator must know about them. No I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

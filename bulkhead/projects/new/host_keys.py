@@ -1,7 +1,5 @@
 """Trust on first use: shows the SSH host keys that are not on record, and records them if confirmed."""
 
-from __future__ import annotations
-
 import contextlib
 from base64 import b64encode
 from collections.abc import Sequence

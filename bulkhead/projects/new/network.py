@@ -1,7 +1,5 @@
 """Chooses the addresses at which new hosts reach each other, and at which users reach them."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from collections import defaultdict

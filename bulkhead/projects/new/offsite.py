@@ -3,8 +3,6 @@
 Each needs an answer, which may be `none`, and is tested before the project is written.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Parses the options of `bulkhead new`. Contacts no host."""
 
-from __future__ import annotations
-
 import contextlib
 import getpass
 import os

@@ -1,7 +1,5 @@
 """Validates the options, inspects the application and the hosts, and only then writes the project."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Reads the facts of new hosts, and refuses those that cannot run a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

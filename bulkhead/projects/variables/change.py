@@ -4,8 +4,6 @@ The project is written last. Otherwise a declined, failed or killed command woul
 deploy to ship.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

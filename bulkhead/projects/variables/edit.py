@@ -1,7 +1,5 @@
 """Decides which files get a changed setting, so that it reaches no other environment, and edits them."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Reads a `.env` file with one loader, or with all of them if they agree. No message shows a value."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ The Python loaders run as they are. Compose may not be installed, and a shell wo
 two are modelled here.
 """
 
-from __future__ import annotations
-
 import codecs
 import io
 import logging

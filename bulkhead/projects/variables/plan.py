@@ -1,7 +1,5 @@
 """Decides where each imported variable goes. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Recognises the form in which a site's variables were exported, and reads it. No message shows a value."""
 
-from __future__ import annotations
-
 import codecs
 import json
 import re

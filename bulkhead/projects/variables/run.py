@@ -1,7 +1,5 @@
 """`bulkhead settings.import`: adds a site's variables to the vault and the description."""
 
-from __future__ import annotations
-
 import sys
 import textwrap
 from collections.abc import Iterator, Mapping

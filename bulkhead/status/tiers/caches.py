@@ -1,8 +1,6 @@
 """The cache: its primary, and which replicas could take over. No finding is an outage: applications can run
 without a cache."""
 
-from __future__ import annotations
-
 from rich.console import RenderableType
 
 from bulkhead.cluster import valkey

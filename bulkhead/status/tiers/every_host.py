@@ -1,9 +1,5 @@
 """The checks that do not depend on a host's tier, and the releases and failed units on the screen."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from rich.console import RenderableType
 
 from bulkhead.cluster import disks
@@ -20,9 +16,7 @@ from bulkhead.status.judge import Judge
 from bulkhead.status.tier import Fields, Request, Response, Section, TierStatus
 from bulkhead.status.tiers.load_balancers import addresses
 from bulkhead.status.widgets import BAD, QUIET, columns, host_list, styled
-
-if TYPE_CHECKING:
-    from bulkhead.status.report import View
+lazy from bulkhead.status.report import View
 
 
 def _releases(rows: tuple[Releases, ...]) -> RenderableType:

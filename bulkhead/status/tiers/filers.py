@@ -1,7 +1,5 @@
 """Pairs of filers: which host serves, and whether the other could take over."""
 
-from __future__ import annotations
-
 from rich.console import RenderableType
 
 from bulkhead.config.filers import PAIR_UNITS, Pair, paired_units, pairs_of

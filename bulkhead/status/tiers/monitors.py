@@ -1,7 +1,5 @@
 """The monitors: whether an alert would reach anyone, and what only they remember."""
 
-from __future__ import annotations
-
 from bulkhead.cluster.monitor_state import (
     Alertmanager,
     Prometheus,

@@ -1,7 +1,5 @@
 """The object store: whether it serves uploads, and whether it can spare a member."""
 
-from __future__ import annotations
-
 from rich.console import RenderableType
 
 from bulkhead.cluster.garage import SERVE_ALONE, GarageMember

@@ -1,10 +1,12 @@
 """The manual's everyday tasks, in order, on the cluster that test_tutorial.py has built."""
 
 import json
+import os
 import shlex
 import shutil
 import ssl
 import subprocess
+import sys
 import threading
 import time
 from base64 import b64encode
@@ -199,9 +201,7 @@ def test_password_and_redirect(operator):
 
 
 def test_operator_is_added(operator):
-    shell(
-        RUNNER, "apt-get install -qq --no-install-recommends git openssh-client python3-venv; useradd -m ci"
-    )
+    shell(RUNNER, "apt-get install -qq --no-install-recommends git openssh-client; useradd -m ci")
     assert as_ci("ssh-keygen -q -t ed25519 -N '' -C ci -f ~/ci-key") == 0
     with (operator.project / VARIABLES / "operators.yml").open("a") as file:
         file.write(f"      - {shell(RUNNER, 'cat ~ci/ci-key.pub')}")
@@ -230,10 +230,13 @@ def test_ci_deploys_in_maintenance_mode_and_an_operator_rolls_back(operator, tmp
         "VAULT_PASSWORD": (operator.project / ".vault-password").read_text().strip(),
         "BULKHEAD_PACKAGE": f"./{wheel.name}",
     }
-    for step in yaml.safe_load((operator.project / "ci/deploy.yml").read_text())["jobs"]["deploy"]["steps"][
-        2:
-    ]:
-        assert as_ci(step["run"], RUNNER_TEMP="/home/ci", **{name: values[name] for name in step["env"]}) == 0
+    # What the workflow's action installs.
+    subprocess.run(["podman", "cp", f"{sys.base_prefix}/.", f"{RUNNER}:/opt/python"], check=True)
+    runner = {"RUNNER_TEMP": "/home/ci", "PATH": f"/opt/python/bin:{os.defpath}"}
+    workflow = yaml.safe_load((operator.project / "ci/deploy.yml").read_text())
+    for step in workflow["jobs"]["deploy"]["steps"]:
+        if "run" in step:
+            assert as_ci(step["run"], **runner, **{name: values[name] for name in step["env"]}) == 0
     assert live_release() != before
     shutil.rmtree(operator.project / ".releases")
     operator.run("bulkhead rollback")

@@ -1,7 +1,5 @@
 """Background work besides queues: what it adds to preflight, to the limits and to the roles."""
 
-from __future__ import annotations
-
 import importlib.util
 from pathlib import Path
 from typing import Any

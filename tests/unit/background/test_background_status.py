@@ -1,7 +1,5 @@
 """Processes and timers on the screen, and in the operations on workers."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Mapping
 from dataclasses import replace

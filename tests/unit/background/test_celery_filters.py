@@ -1,7 +1,5 @@
 """The filters that compute the inputs of the role celery."""
 
-from __future__ import annotations
-
 import importlib.util
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Where a task with a countdown waits. The scenario `celery` tests this with Celery and a broker."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Long-running commands as services: real processes on hosts that share an etcd."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """The wrapper around a Celery worker, without Celery's event loop."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

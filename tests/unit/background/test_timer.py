@@ -1,7 +1,5 @@
 """Scheduled commands: exactly one host runs each, and records the result."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

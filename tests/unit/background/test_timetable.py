@@ -1,7 +1,5 @@
 """Due times of timers, compared with systemd's for the same schedule."""
 
-from __future__ import annotations
-
 import datetime
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Cache failover through restarts, freezes and partitions, with real leases and fake hosts."""
 
-from __future__ import annotations
-
 import io
 import itertools
 from collections.abc import Callable

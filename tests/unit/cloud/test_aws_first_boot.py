@@ -1,7 +1,5 @@
 """The first boot of a host in AWS: it publishes its public key. The metadata service is a local fake."""
 
-from __future__ import annotations
-
 import datetime
 import json
 import threading

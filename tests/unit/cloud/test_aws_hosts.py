@@ -1,7 +1,5 @@
 """Hosts and the Network Load Balancer after the first day: replaced, added, lost and refused."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from typing import Any
 from unittest.mock import Mock

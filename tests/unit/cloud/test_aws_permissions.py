@@ -1,7 +1,5 @@
 """The limits of the printed policies, and environments of an earlier release under them."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """An environment in AWS, against the emulator: planned, created, repaired, replaced and removed."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Planned moves, checks and the status of addresses that a cloud's API moves."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What `status` reports about an environment in a cloud."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

@@ -1,7 +1,5 @@
 """`bulkhead app.inspect` on small projects in the usual forms. Preflight accepts every result."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The overlay that app.inspect generates, loaded by Django through WSGI, and the check of a deploy."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

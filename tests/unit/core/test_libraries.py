@@ -1,7 +1,5 @@
 """Libraries of applications read the URLs that Bulkhead derives. They only parse them: nothing connects."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

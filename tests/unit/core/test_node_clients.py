@@ -1,7 +1,5 @@
 """Code shared by node programs: the etcd client, atomic file replacement, and systemd notifications."""
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 import json

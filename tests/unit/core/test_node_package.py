@@ -1,7 +1,5 @@
 """bulkhead/node as hosts get it: its imports, its launchers and its probes."""
 
-from __future__ import annotations
-
 import ast
 import importlib.util
 import json

@@ -1,7 +1,5 @@
 """A wait ends at the first successful poll, or with the result of the poll at the deadline."""
 
-from __future__ import annotations
-
 import math
 import operator
 from collections.abc import Callable, Iterator

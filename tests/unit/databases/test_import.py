@@ -1,7 +1,5 @@
 """`bulkhead db.import`: its checks and stages. The scenario database_import runs a real import."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

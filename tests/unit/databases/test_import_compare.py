@@ -1,7 +1,5 @@
 """Comparing two tables while clients write to one: a change still being replicated is not a difference."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 from collections import Counter

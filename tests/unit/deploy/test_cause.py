@@ -2,8 +2,6 @@
 Celery 5.6 and pip 25 for small mistakes.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

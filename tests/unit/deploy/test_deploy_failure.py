@@ -1,7 +1,5 @@
 """A failed step's error starts with its cause. The full output is saved to a file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Hosts get a release's layers from each other, and from the controller if that fails."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable

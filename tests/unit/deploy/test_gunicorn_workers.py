@@ -1,7 +1,5 @@
 """The pools' workers in a real Gunicorn: which release gets a request, and how each release stops."""
 
-from __future__ import annotations
-
 import itertools
 import signal
 import threading

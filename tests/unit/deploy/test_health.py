@@ -1,7 +1,5 @@
 """Health checks send browser-like requests, and accept any page if the application has no health path."""
 
-from __future__ import annotations
-
 import http.server
 import socketserver
 import tempfile

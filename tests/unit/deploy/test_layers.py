@@ -1,7 +1,5 @@
 """Releases in layers: from a tree into the stores, onto hosts and between them, with the real programs."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

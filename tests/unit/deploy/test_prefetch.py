@@ -1,7 +1,5 @@
 """When a Celery worker resubscribes. Celery and the broker are fakes."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

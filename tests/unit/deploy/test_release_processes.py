@@ -1,7 +1,5 @@
 """How `release` handles long-running commands and timers."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """How `release` reports an instance that could not start, and what it does on a drained host."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

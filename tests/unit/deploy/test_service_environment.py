@@ -1,7 +1,5 @@
 """Writing and reading the application's environment file, including multi-line values."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Static files of all releases on a host, where nginx finds those that the current release does not have."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

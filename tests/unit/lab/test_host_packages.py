@@ -1,7 +1,5 @@
 """scripts/host-packages on machines that cannot run the lab: one error line and no changes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

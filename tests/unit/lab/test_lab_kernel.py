@@ -1,7 +1,5 @@
 """How the first process of a host with its own kernel parses its arguments."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 

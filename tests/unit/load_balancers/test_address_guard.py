@@ -1,7 +1,5 @@
 """When the guard renews, releases or keeps an address, with a fake clock."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Which load balancer asks the cloud to route an address to it, and when it waits."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,8 +1,6 @@
 """The AWS calls, against an in-process moto. No request leaves the process, not even for instance
 metadata."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Drills: refusals, the order of faults and recovery, and the verdicts from observations."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Checks before and after a load balancer operation: which violations block it and which do not."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """playbooks/failover.yml is a thin wrapper: tests the command that it runs and the result that it reports."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The hosts' part of a handover, on this machine's kernel in a separate network namespace."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

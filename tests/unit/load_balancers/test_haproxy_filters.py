@@ -1,7 +1,5 @@
 """The filters that compute the inputs of the haproxy role's templates."""
 
-from __future__ import annotations
-
 import datetime
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """haproxy-marks and haproxy-block without HAProxy: the state they keep and adopt, and their refusals."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 from typing import Any

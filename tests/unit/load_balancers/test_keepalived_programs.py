@@ -1,7 +1,5 @@
 """The preferred load balancer of each address, and router ids that stay stable when addresses change."""
 
-from __future__ import annotations
-
 import importlib.util
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A load balancer's report to monitoring: real replies in a separate network namespace, and the output."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """bulkhead-metrics.service: how it runs its collectors, and what they derive from their probes."""
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

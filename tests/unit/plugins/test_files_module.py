@@ -1,7 +1,5 @@
 """node_files: all of a task's files change or none does, each atomically, and a dry run is accurate."""
 
-from __future__ import annotations
-
 import grp
 import importlib.util
 import os

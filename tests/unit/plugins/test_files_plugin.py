@@ -1,7 +1,5 @@
 """bulkhead_files as a role uses it: ansible-playbook on this machine, in a temporary directory."""
 
-from __future__ import annotations
-
 import getpass
 import grp
 import os

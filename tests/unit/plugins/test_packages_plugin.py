@@ -1,7 +1,5 @@
 """bulkhead_packages: when it calls apt, and with which arguments."""
 
-from __future__ import annotations
-
 import importlib.util
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The playbook progress that `converge` and `make up` show."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Directories and programs that role release gives to the application's services."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

@@ -75,7 +75,7 @@ def fires(calendar: str, timestamp: int) -> bool:
     weekdays, _, rest = calendar.removesuffix(" UTC").partition("*-")
     values = (time.month, time.day, time.hour, time.minute, time.second)
     is_weekday = not weekdays or time.ctime()[:3] in weekdays
-    return is_weekday and all(map(matches, re.split("[- :]", rest), values))
+    return is_weekday and all(map(matches, re.split("[- :]", rest), values, strict=False))
 
 
 @given(CRONS, TIMESTAMPS)

@@ -1,7 +1,5 @@
 """The rules of a pair's claim, alone and in random interleavings with a model of DRBD."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

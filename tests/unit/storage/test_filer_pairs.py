@@ -1,7 +1,5 @@
 """A pair of filers in the inventory, in `status`, and in operations."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The volume settings that filers and clients receive."""
 
-from __future__ import annotations
-
 import importlib.util
 import subprocess
 from pathlib import Path

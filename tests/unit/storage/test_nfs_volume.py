@@ -1,7 +1,5 @@
 """A device with any content is never treated as empty. Tested on files, with the real blkid."""
 
-from __future__ import annotations
-
 import importlib.util
 import re
 import subprocess

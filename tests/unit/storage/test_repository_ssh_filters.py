@@ -1,7 +1,5 @@
 """Inputs that the role repository_ssh refuses before it changes a host."""
 
-from __future__ import annotations
-
 import importlib.util
 from pathlib import Path
 from typing import Any

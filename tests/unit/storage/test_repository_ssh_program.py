@@ -3,8 +3,6 @@
 A thread stands in for the application and returns each test's responses. The rest is the host's real code.
 """
 
-from __future__ import annotations
-
 import getpass
 import json
 import os

@@ -1,7 +1,5 @@
 """`bulkhead alerts.test`: sends a notification from every monitor to every receiver."""
 
-from __future__ import annotations
-
 import re
 import time
 import uuid

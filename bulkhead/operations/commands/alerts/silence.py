@@ -1,7 +1,5 @@
 """`bulkhead silence`: mutes notifications during manual work."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Sequence

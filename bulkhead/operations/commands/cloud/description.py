@@ -1,7 +1,5 @@
 """Reads an environment's `cloud` settings directly, because an inventory without hosts cannot be loaded."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

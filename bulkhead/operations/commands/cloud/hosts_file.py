@@ -1,7 +1,5 @@
 """Renders a cloud environment's inventory: hosts.yml with literal values, and the hosts' SSH keys."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

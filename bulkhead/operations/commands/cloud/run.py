@@ -1,7 +1,5 @@
 """`bulkhead cloud.plan`, `apply`, `replace`, `destroy` and `policies`."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -1,11 +1,8 @@
 """Asks before a default refuses uploads that work today, or changes the value of a setting."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TypeVar
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Host, Inventory
@@ -13,8 +10,6 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import Error
 from bulkhead.operations.commands.converge.question import Question
 from bulkhead.operations.tiers.application import live_settings
-
-T = TypeVar("T")
 
 # In roles/gunicorn/templates/request-buffer.conf.j2.
 _BODY_LIMIT = re.compile(r"/(\w+)\.sock;\s+client_max_body_size (\d+)m;")
@@ -59,7 +54,7 @@ def _about_settings(inventory: Inventory, connections: Connections) -> Iterator[
         yield Question("settings", live_settings.message(inventory, changes), live_settings.HINT)
 
 
-def _on_servers(inventory: Inventory, connections: Connections, action: Callable[[Host], T]) -> list[T]:
+def _on_servers[T](inventory: Inventory, connections: Connections, action: Callable[[Host], T]) -> list[T]:
     """Returns the results of the application servers on which the action succeeds."""
     results = connections.map_hosts(
         inventory.hosts("app_servers"), action, timeout_seconds=live_settings.LOAD_SECONDS

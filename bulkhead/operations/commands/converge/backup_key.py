@@ -1,7 +1,5 @@
 """Refuses secrets that lack the hosts' backup key, before any play. Role pgbackrest checks much later."""
 
-from __future__ import annotations
-
 import hashlib
 
 from bulkhead.cluster.connections import Connections

@@ -1,7 +1,5 @@
 """Gets the operator's consent to changes that cannot be undone, or that break something that works today."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """Asks before a host's first disk budget stops uploads, because the disk is fuller than it allows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bulkhead.cluster.connections import Connections

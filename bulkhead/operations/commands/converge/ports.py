@@ -1,7 +1,5 @@
 """Asks before a host's first firewall closes a port that is in use."""
 
-from __future__ import annotations
-
 import contextlib
 import ipaddress
 import re

@@ -1,7 +1,5 @@
 """What a converge asks before it changes something that works today."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -1,7 +1,5 @@
 """Asks before a converge upgrades RabbitMQ to a later series, which cannot be undone."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """`bulkhead converge`: runs the plays that have work to do, under the lock."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import tempfile

@@ -1,7 +1,5 @@
 """Finds the plays that have nothing to do, and records those that ran (ADR 41)."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

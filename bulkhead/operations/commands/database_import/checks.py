@@ -1,7 +1,5 @@
 """The preconditions of an import. All problems are reported at once, each with its fix."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

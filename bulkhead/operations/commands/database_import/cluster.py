@@ -1,7 +1,5 @@
 """Runs the steps of an import on the target cluster's primary, over SSH."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -3,8 +3,6 @@
 Logical replication copies the rows and then follows the source, which stays live until the cutover.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The source database: its URL, and its password from the places that libpq reads."""
 
-from __future__ import annotations
-
 import getpass
 import ipaddress
 import os

@@ -1,7 +1,5 @@
 """Derives the stage of an import from the two databases. There is no other record of it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any

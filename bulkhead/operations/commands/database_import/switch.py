@@ -1,7 +1,5 @@
 """Cuts over from the source database to the cluster, and back. A rehearsal measures the write pause."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from typing import Any

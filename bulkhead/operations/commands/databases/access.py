@@ -1,7 +1,5 @@
 """`bulkhead db.shell` and `bulkhead db.dump`: the application's database, on the current primary."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 import tempfile

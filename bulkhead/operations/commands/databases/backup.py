@@ -1,7 +1,5 @@
 """`bulkhead db.backup`: backs up the databases now, to all repositories."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """`bulkhead db.cleanup`: drops the defaults, columns and tables that deploys have kept for older releases."""
 
-from __future__ import annotations
-
 from bulkhead.cluster import history
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.description.application import Application

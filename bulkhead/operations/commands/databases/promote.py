@@ -5,8 +5,6 @@ single-member cluster, and PostgreSQL replays the archived WAL that the host lac
 repeated.
 """
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections.abc import Collection, Mapping

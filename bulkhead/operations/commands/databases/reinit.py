@@ -1,7 +1,5 @@
 """`bulkhead db.reinit`: deletes one standby's data and clones it from the primary again."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Mapping

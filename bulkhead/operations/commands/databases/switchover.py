@@ -1,7 +1,5 @@
 """`bulkhead db.switchover`: promotes a standby without losing a commit."""
 
-from __future__ import annotations
-
 from bulkhead.cluster.connections import Connections
 from bulkhead.errors import CancelledError
 from bulkhead.operations.skeleton.operation import Operation

@@ -1,7 +1,5 @@
 """Renews the hosts' certificates after a deploy, for teams that rarely converge."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Collection, Mapping
 from datetime import UTC, datetime

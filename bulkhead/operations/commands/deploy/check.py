@@ -1,7 +1,5 @@
 """`bulkhead app.check`: the deploy's check of the settings, without the deploy."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from typing import Any

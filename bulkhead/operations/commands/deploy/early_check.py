@@ -4,8 +4,6 @@ A server loads a draft of the release, which has only the source and the Python 
 release's ID and most of its layers, so the release later replaces it at little cost.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

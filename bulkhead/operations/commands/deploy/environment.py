@@ -1,7 +1,5 @@
 """Reads each host's application settings and secrets from the current inventory."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Loads the release on a host before the plan is shown, to check its settings and analyse its migrations."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`bulkhead app.warnings`: the warnings that deploys only count, from the ledger."""
 
-from __future__ import annotations
-
 from bulkhead.cluster import history
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory

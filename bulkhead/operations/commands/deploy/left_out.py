@@ -1,7 +1,5 @@
 """Hosts that a deploy or rollback leaves out. It marks them on the others, so that they catch up (ADR 44)."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """Changes the database's schema during a rollout: beside the running release, or in a pause (ADR 55)."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable, Sequence

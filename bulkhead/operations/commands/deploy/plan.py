@@ -1,7 +1,5 @@
 """Plans a deploy or rollback. The plan is data, computed from facts alone, so it can be shown and tested."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence

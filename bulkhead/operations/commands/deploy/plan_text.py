@@ -1,7 +1,5 @@
 """The plan of a deploy or rollback, for the screen."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from bulkhead.config.problem import listed

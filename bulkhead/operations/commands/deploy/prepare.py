@@ -1,7 +1,5 @@
 """Prepares a deploy without changing any service: facts, the last operation, settings, release and plan."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Tracks what each host of a rollout runs, and which have failed. Shows, records and summarizes that."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any

@@ -1,8 +1,6 @@
 """Removes old releases from the hosts and the controller's store, and old timelines. Keeps every release that
 is current or previous on any host."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`bulkhead releases`: shows which release runs on which host, who deployed it, and when."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """The arguments of `bulkhead deploy` and `bulkhead rollback`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

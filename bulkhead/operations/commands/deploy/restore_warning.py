@@ -1,7 +1,5 @@
 """Warns if no restore was tested recently. After a bad migration, only a restore brings the data back."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """Reads from the ledger what the last deploy or rollback left: its release, and the hosts' previous ones."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Rolls a release out: it starts everywhere behind closed gates, then takes over batch by batch (ADR 17)."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager

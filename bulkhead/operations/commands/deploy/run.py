@@ -1,7 +1,5 @@
 """`bulkhead deploy` and `bulkhead rollback`: plan -> show -> confirm -> act -> verify -> record."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

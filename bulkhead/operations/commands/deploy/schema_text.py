@@ -1,7 +1,5 @@
 """The part of a plan that is about the database's schema, for the screen."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bulkhead.node.schema.plan import LIVE, PAUSE, READY, UNKNOWN, SchemaPlan

@@ -1,7 +1,5 @@
 """The settings of a deploy: the inventory's `deploy_*` variables, and options that override them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Chooses the release of a deploy or rollback: a new build, a stored one, or one that the hosts have."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path

@@ -3,8 +3,6 @@
 The file needs no script, font or link, and follows the reader's light or dark theme.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Ends a rollout that has failed or was interrupted. It leaves a release serving that fits the schema."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NoReturn

@@ -1,7 +1,5 @@
 """`bulkhead settings`: the variables that the inventory gives the application. It contacts no host."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """`bulkhead lb.drain` and `lb.undrain`: make a load balancer's health URL fail, and pass again."""
 
-from __future__ import annotations
-
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed

@@ -1,7 +1,5 @@
 """The arguments of `bulkhead drain` and `bulkhead undrain`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine

@@ -1,7 +1,5 @@
 """`bulkhead drain` and `bulkhead undrain`: remove a host from its pools and queues, and return it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bulkhead.cluster.connections import Connections

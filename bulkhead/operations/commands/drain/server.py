@@ -1,7 +1,5 @@
 """Drains and undrains an application server, by setting a mark on every load balancer (ADR 6)."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Stops a host's workers once their tasks have finished, and starts them again. No task is lost."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.config.inventory import Inventory

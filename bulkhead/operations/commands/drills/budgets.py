@@ -1,7 +1,5 @@
 """Compares the measurements of a drill with its budgets, the inventory's `drill_*` variables."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The fault is always undone: by this program, or by a timer on the host if the pr
 heal` undoes anything that is left.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import partial
 

@@ -4,8 +4,6 @@ Most faults are a command on the host, which also starts a timer that undoes the
 not. In a lab, some faults are podman commands on the controller, and a background process is the timer.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

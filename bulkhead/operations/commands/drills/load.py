@@ -1,7 +1,5 @@
 """Generates load on the cluster during an operation, and records the result of each request."""
 
-from __future__ import annotations
-
 import http.client
 import itertools
 import json

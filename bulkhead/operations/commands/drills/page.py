@@ -1,7 +1,5 @@
 """A drill's report: one self-contained HTML file that follows the reader's light or dark theme."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections import Counter

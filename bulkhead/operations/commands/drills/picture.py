@@ -1,7 +1,5 @@
 """Draws a drill as SVG: the owners of each address, and below them the clients' requests."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """A drill's observations, and what follows from them: owners over time, gaps, and dropped connections."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

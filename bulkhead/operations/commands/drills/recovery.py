@@ -3,8 +3,6 @@
 `bulkhead drill heal` does this after an interrupted drill.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bulkhead.cluster import ledger

@@ -1,7 +1,5 @@
 """`bulkhead drill FAULT` and `bulkhead drill heal`: validates the options, takes the lock, and starts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.cluster.connections import Connections

@@ -1,7 +1,5 @@
 """A drill's access to the cluster: load, observation, and injecting and undoing faults."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time
@@ -87,7 +85,7 @@ class Scene(Remote):
         try:
             connection.request("GET", "/stream?seconds=0", headers={"Host": name})
             return connection.getresponse().status == 200
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return False
         finally:
             connection.close()

@@ -5,8 +5,6 @@ It sends no ARP requests, although they would reveal a frozen owner, whose kerne
 would correct this machine's neighbour table, and the load would see faster failovers than other clients do.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -1,7 +1,5 @@
 """Lists the credentials that a removed host could still use, unless it was erased."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 

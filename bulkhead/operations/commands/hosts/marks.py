@@ -1,7 +1,5 @@
 """Marks that a joining host takes over from its peers: maintenance mode, and stopped workers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

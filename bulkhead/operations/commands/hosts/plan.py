@@ -1,7 +1,5 @@
 """Plans a change of hosts from the survey alone. Every refusal is here or in a membership."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -3,8 +3,6 @@
 This is not a deploy: it runs no migration, and does not change the release history that `rollback` reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -5,8 +5,6 @@ two runs. The first takes it out of the cluster. The second converges, after the
 rebuilt the host. Every run plans from what the hosts report, so it can be repeated.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
@@ -132,7 +130,7 @@ def _run(operation: Operation, steps: Sequence[Step], record: ledger.Record) -> 
         position += f", so {step.host} may be out of service." if step.host else "."
         try:
             step.run(Report(step.host, partial(progress.note, host=step.host), record))
-        except (KeyboardInterrupt, CancelledError):
+        except KeyboardInterrupt, CancelledError:
             raise CancelledError(f"Stopped (Ctrl-C) {position}", hint=again) from None
         except FATAL:
             raise

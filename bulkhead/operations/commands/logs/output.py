@@ -1,7 +1,5 @@
 """Prints log entries as text or JSON lines."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

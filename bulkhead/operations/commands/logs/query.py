@@ -1,7 +1,5 @@
 """Turns the options of `bulkhead logs` into a query for node/probes/journal.py."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import uuid

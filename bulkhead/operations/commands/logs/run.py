@@ -1,7 +1,5 @@
 """Reads the journals of all hosts in parallel, and merges them by time. No host waits for another."""
 
-from __future__ import annotations
-
 import json
 import os
 import queue

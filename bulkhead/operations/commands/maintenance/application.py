@@ -1,7 +1,5 @@
 """`bulkhead app.restart`: replaces the application's processes, one host at a time."""
 
-from __future__ import annotations
-
 from bulkhead.cluster.connections import Connections
 from bulkhead.errors import FailedError, RefusedError
 from bulkhead.operations.skeleton.operation import Operation

@@ -1,7 +1,5 @@
 """`bulkhead brokers.restart`: restarts every broker, one at a time."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.cluster import rabbitmq

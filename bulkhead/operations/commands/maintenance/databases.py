@@ -1,7 +1,5 @@
 """`bulkhead db.patch`: upgrades and reboots the database hosts, one at a time, the primary last."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from bulkhead.cluster.connections import Connections

@@ -1,7 +1,5 @@
 """`bulkhead lb.reload`, `lb.restart` and `lb.patch`: work on one load balancer at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

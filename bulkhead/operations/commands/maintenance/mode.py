@@ -1,7 +1,5 @@
 """`bulkhead maintenance.on` and `maintenance.off`: the load balancers show a page instead of the site."""
 
-from __future__ import annotations
-
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, FailedError, PartialError, SettingsError

@@ -1,7 +1,5 @@
 """`bulkhead patch`: upgrades the packages of every tier, and reboots the hosts that need it."""
 
-from __future__ import annotations
-
 import shlex
 import threading
 import time

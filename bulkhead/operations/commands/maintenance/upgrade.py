@@ -1,7 +1,5 @@
 """The action of `patch`, `db.patch` and `lb.patch`: upgrades a host with the checks of all its tiers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from bulkhead.operations.skeleton import machine

@@ -1,7 +1,5 @@
 """`bulkhead workers.restart`: restarts the workers of every host, one host at a time."""
 
-from __future__ import annotations
-
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError

@@ -3,8 +3,6 @@
 pgBackRest restores only whole clusters. So this loads a dump of a temporary copy, as `db.copy` does.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bulkhead.cluster.connections import Connections

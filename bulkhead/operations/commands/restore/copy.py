@@ -1,7 +1,5 @@
 """`bulkhead db.restore --to TIME --into HOST`: a copy beside the live cluster, to inspect earlier data."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """`bulkhead db.drill`: restores a copy to a random point in time, verifies it, and deletes it."""
 
-from __future__ import annotations
-
 import secrets
 
 from bulkhead.cluster.connections import Connections

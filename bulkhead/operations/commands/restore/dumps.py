@@ -1,7 +1,5 @@
 """The formats that `db.load` takes. The primary reads them, so the controller needs no PostgreSQL."""
 
-from __future__ import annotations
-
 import codecs
 import contextlib
 import gzip

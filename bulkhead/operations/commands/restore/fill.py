@@ -3,8 +3,6 @@
 The backup is restored inside the source environment, and only a dump leaves it (docs/staging.md).
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 

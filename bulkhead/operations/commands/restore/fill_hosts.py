@@ -1,7 +1,5 @@
 """The two environments of `bulkhead db.copy`. Each has its own connections, because host names repeat."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence

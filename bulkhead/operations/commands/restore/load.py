@@ -1,7 +1,5 @@
 """`bulkhead db.load`: replaces the application's database with a dump, after a backup."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

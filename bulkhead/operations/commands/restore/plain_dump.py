@@ -3,8 +3,6 @@
 This is no security boundary. The statements run without privileges, in a psql that refuses its own commands.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterable, Iterator

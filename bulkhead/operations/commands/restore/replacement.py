@@ -1,7 +1,5 @@
 """Loads a second database beside the application's, and swaps them. For `db.copy` and `db.load`."""
 
-from __future__ import annotations
-
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable

@@ -5,8 +5,6 @@ outside Patroni and becomes the primary, and the others are cloned from it. The 
 and until then its data allows a rollback.
 """
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections.abc import Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 pg_dump keeps the names of schemas, but not the role that `$user` stood for, and not always the path.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """What the statements of a dump mean, in whichever format they came."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

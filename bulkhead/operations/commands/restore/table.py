@@ -1,7 +1,5 @@
 """`bulkhead db.restore --table`: one table from a temporary copy, beside the live one as TABLE_restored."""
 
-from __future__ import annotations
-
 import secrets
 import shlex
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Decides what `db.load` loads, leaves out or refuses, by loading the dump's schema into a scratch server."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Mapping, Sequence

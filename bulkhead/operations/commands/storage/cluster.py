@@ -5,13 +5,11 @@ implements the move, and keeps it safe from interruptions (docs/repositories.md)
 repositories, because starting the command takes longer than moving a small one.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
-from typing import Any, TypeVar
+from typing import Any
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
@@ -59,10 +57,7 @@ class Outcome:
     frozen_milliseconds: int = 0
 
 
-Row = TypeVar("Row", Repository, RepositoryMove, Outcome)
-
-
-def _parse(kind: type[Row], row: Mapping[str, Any]) -> Row:
+def _parse[Row: (Repository, RepositoryMove, Outcome)](kind: type[Row], row: Mapping[str, Any]) -> Row:
     """Ignores fields that only a newer application has."""
     names = {field.name for field in fields(kind)}
     return kind(**{name: value for name, value in row.items() if name in names})

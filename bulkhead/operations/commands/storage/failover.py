@@ -1,7 +1,5 @@
 """`bulkhead filers.failover`: makes the other filer of a pair the primary."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """`bulkhead volumes`: the usage, quota and write latency of every volume, from each host that mounts it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """`bulkhead repos.move`, `volumes.evacuate` and `volumes.confirm`: move repositories between volumes."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Copies existing files into the object store. It never changes their source."""
 
-from __future__ import annotations
-
 import tarfile
 import tempfile
 from collections.abc import Iterator, Mapping

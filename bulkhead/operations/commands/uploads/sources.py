@@ -1,7 +1,5 @@
 """Where the files of an import come from: a directory or a bucket."""
 
-from __future__ import annotations
-
 import gzip
 import mimetypes
 import os

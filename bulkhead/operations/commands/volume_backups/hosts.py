@@ -1,7 +1,5 @@
 """The hosts that back up volumes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """Restores every lost volume in place, as a step of disaster recovery."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from itertools import chain, zip_longest

@@ -1,7 +1,5 @@
 """`bulkhead volumes.restore VOLUME [PATH] --to TIME`: restores files from a volume's backups."""
 
-from __future__ import annotations
-
 import math
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """`bulkhead volumes.backup` and `volumes.drill`: run the scheduled jobs now, and wait for the result."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Adds the packages that every release needs, if the application's lock file lacks them."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

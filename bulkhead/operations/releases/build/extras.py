@@ -1,7 +1,5 @@
 """The extras and dependency groups of a pyproject.toml that a release installs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Checks out Git repositories on the controller, with the operator's own credentials."""
 
-from __future__ import annotations
-
 import contextlib
 import difflib
 import fcntl
@@ -54,7 +52,7 @@ def _output(directory: Path, *arguments: str) -> str:
     command = ["git", "--no-optional-locks", "-C", str(directory), *arguments]
     try:
         return os.fsdecode(subprocess.run(command, capture_output=True, check=True, env=environment()).stdout)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return ""
 
 

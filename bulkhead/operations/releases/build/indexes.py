@@ -1,7 +1,5 @@
 """The package indexes that lock files name."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The inputs of a release: reads, hashes and archives them."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

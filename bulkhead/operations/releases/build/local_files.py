@@ -1,7 +1,5 @@
 """Files of a source that belong to a developer's machine or to the old server."""
 
-from __future__ import annotations
-
 import io
 import os
 import posixpath
@@ -76,7 +74,7 @@ def ignored_warnings(source: Source, files: Sequence[SourceFile]) -> list[str]:
         try:
             subprocess.run([*command, "init"], capture_output=True, check=True, env=git.environment())
             output = subprocess.check_output([*command, *listing], cwd=root, env=git.environment())
-        except (OSError, subprocess.CalledProcessError):
+        except OSError, subprocess.CalledProcessError:
             return []  # such a source needs no Git
     paths = "\0".join(["", *(file.path for file in files), ""])
     ignored = [

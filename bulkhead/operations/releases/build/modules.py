@@ -1,7 +1,5 @@
 """Bulkhead's own modules, which the builder installs in the virtual environment of every release."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable
 

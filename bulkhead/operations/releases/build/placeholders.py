@@ -4,8 +4,6 @@ A settings module often requires them, and parses some. The values look valid bu
 depend on the real values, so one release suits all environments.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -1,7 +1,5 @@
 """Reads poetry.lock, of Poetry 1 and 2, without Poetry."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass

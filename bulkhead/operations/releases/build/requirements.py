@@ -4,8 +4,6 @@ A lock is text with one requirement per line: a package with hashes, a Git commi
 source. Its paths are relative to the source's root.
 """
 
-from __future__ import annotations
-
 import codecs
 import os
 import re

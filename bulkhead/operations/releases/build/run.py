@@ -1,7 +1,5 @@
 """Builds releases on a builder, and saves them in the controller's release store."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Runs the build program: sends it the changed source, shows its steps, and stores the layers it sends."""
 
-from __future__ import annotations
-
 import contextlib
 import gzip
 import hashlib
@@ -82,7 +80,7 @@ class Session:
             raise HostError(builder.name, f"{problem}: the build sent no result.", hint="Deploy again.")
         return results[0]
 
-    def _reader(self, results: list[Any]) -> Generator[None, bytes, None]:
+    def _reader(self, results: list[Any]) -> Generator[None, bytes]:
         """Takes the program's output in pieces of any size."""
         data = b""
         while True:

@@ -1,7 +1,5 @@
 """The files of an application's source, from a directory or a Git repository."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess

@@ -4,8 +4,6 @@ Packages run their own code during a build, so root uses no path that this user 
 the limits and the network rules to these units, in a drop-in.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import shlex

@@ -1,7 +1,5 @@
 """Reads uv.lock, with uv itself."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The table is in the database `postgres`, which applications cannot access.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The controller's release store, and the dependency locks that were resolved for its releases."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import hashlib

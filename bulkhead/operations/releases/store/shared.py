@@ -1,22 +1,17 @@
 """Shares releases through a bucket (`release_s3`), so that one operator or CI job can deploy another's
 build."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from bulkhead.config.cloud import ReleaseBucket
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.schema import plain, problems_with
 from bulkhead.errors import FailedError, SettingsError
 from bulkhead.operations.releases.store.local import adding, manifest_of
-
-if TYPE_CHECKING:
-    from bulkhead.cluster.aws.objects import Objects
+lazy from bulkhead.cluster.aws.objects import Objects
 
 PARALLEL_FILES = 16
 
@@ -68,8 +63,6 @@ def _bucket(inventory: Inventory) -> Objects | None:
         return None
     if problems := problems_with(ReleaseBucket, settings, "release_s3"):
         raise SettingsError(str(problems[0]))
-    from bulkhead.cluster.aws.objects import Objects  # loads boto3, which takes a second
-
     assert isinstance(settings, Mapping)
     bucket = ReleaseBucket.model_validate(plain(settings))
     url = f"https://{bucket.endpoint}:{bucket.port}" if bucket.endpoint else None

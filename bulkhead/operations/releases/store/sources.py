@@ -1,8 +1,6 @@
 """Chooses the source of a host's missing layers. The controller uploads them once, and each host that has
 the release serves others. A host that cannot fetch them gets an upload of its own."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

@@ -1,7 +1,5 @@
 """Installs a release on hosts. Each gets only the layers that it lacks (node/release/staging.py)."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Drains an application server through a mark on every load balancer (ADR 6), and waits for the effect."""
 
-from __future__ import annotations
-
 import operator
 import re
 import threading

@@ -1,7 +1,5 @@
 """How an application server joins and leaves the cluster."""
 
-from __future__ import annotations
-
 from bulkhead.config.tiers import CATCH_UP_UNIT
 from bulkhead.operations.skeleton.membership import Membership
 from bulkhead.operations.skeleton.survey import Survey

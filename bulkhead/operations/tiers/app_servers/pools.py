@@ -1,7 +1,5 @@
 """The pools of the application, and their servers' states on the load balancers."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """How an application server leaves its pools and returns. No session is closed before its pool's deadline."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from bulkhead.config.problem import listed

@@ -1,7 +1,5 @@
 """Turns problems in a release's Django settings into warnings, or refuses the deploy."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any

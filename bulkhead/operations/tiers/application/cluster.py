@@ -1,7 +1,5 @@
 """Installs, checks and switches releases on hosts, over SSH and under the environment's lock."""
 
-from __future__ import annotations
-
 import json
 import operator
 import shlex

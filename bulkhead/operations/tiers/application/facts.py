@@ -1,7 +1,5 @@
 """Gathers the hosts' releases and the servers' states in HAProxy, and checks that a deploy may start."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass

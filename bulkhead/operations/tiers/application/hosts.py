@@ -1,7 +1,5 @@
 """A host of the application, and the release that it is to run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 

@@ -4,8 +4,6 @@ A build removes the cluster's variables from .env files, and makes a bucket the 
 release may have been built without either. The operator must accept such a change once, in a converge.
 """
 
-from __future__ import annotations
-
 import json
 import posixpath
 import shlex

@@ -1,7 +1,5 @@
 """Sends requests from a load balancer to one application server only (node/probes/pinned.py)."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """Asks a host what a release needs of the database's schema, and has it make those changes (ADR 55)."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Mapping, Sequence

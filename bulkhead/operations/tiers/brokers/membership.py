@@ -1,7 +1,5 @@
 """Membership in RabbitMQ's cluster and in its quorum queues."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

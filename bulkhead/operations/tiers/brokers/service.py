@@ -1,7 +1,5 @@
 """How a broker leaves service and returns. No queue loses its majority."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 

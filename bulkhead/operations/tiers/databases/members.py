@@ -1,7 +1,5 @@
 """Queries the members of the PostgreSQL cluster, and runs commands on them."""
 
-from __future__ import annotations
-
 import shlex
 import threading
 from collections.abc import Callable, Iterator, Mapping

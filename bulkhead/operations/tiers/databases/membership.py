@@ -1,7 +1,5 @@
 """Membership in etcd and Patroni. The roles add members; this removes them."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """How a database host leaves service and returns. The primary switches over first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from bulkhead.errors import FailedError, RefusedError

@@ -1,7 +1,5 @@
 """Finds the hosts that have PostgreSQL or etcd data on disk, whether or not the services are running."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

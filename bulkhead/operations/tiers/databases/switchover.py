@@ -1,7 +1,5 @@
 """Promotes a standby without losing a commit."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.cluster import patroni

@@ -1,7 +1,5 @@
 """Who may reach an application's site: maintenance mode, and the login."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Queries the load balancers of an inventory, and runs commands on them."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import shlex

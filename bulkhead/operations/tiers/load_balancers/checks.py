@@ -4,8 +4,6 @@ A violation blocks the operation, unless the operation fixes it or does not use 
 these exceptions, the operations could not repair a degraded pair.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -4,8 +4,6 @@ keepalived moves an address only when its owner is in the fault state (`nopreemp
 all other load balancers into that state for that address, with a hold that expires on each host.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

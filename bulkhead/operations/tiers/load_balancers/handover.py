@@ -6,8 +6,6 @@ new one announces the address. Each rule has a time limit on its host, so an int
 cleanup.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Mapping

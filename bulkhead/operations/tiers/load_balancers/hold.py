@@ -1,7 +1,5 @@
 """Holds requests and new connections to the primary on the load balancers (docs/adr/0033)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager

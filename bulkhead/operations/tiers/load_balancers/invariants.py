@@ -1,7 +1,5 @@
 """The invariants of virtual IPs and load balancers, which `bulkhead lb.invariants` checks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 

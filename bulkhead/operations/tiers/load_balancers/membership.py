@@ -1,7 +1,5 @@
 """How a load balancer joins and leaves the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from bulkhead.config.problem import listed

@@ -1,7 +1,5 @@
 """Plans which virtual IPs move, and between which load balancers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Reads a host's neighbour table and MAC addresses, which show where it sends packets for a virtual IP."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Collection, Mapping
@@ -40,6 +38,6 @@ def here(addresses: Collection[str]) -> NeighbourTable | None:
             ["sh", "-c", SHOW], capture_output=True, text=True, timeout=HERE_SECONDS, check=True
         ).stdout
         table = parse(output)
-    except (OSError, subprocess.SubprocessError, ValueError):
+    except OSError, subprocess.SubprocessError, ValueError:
         return None  # the controller has no suitable `ip` command
     return table if table.neighbours.keys() & set(addresses) else None

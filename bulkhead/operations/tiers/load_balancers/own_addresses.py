@@ -3,8 +3,6 @@
 Nothing moves. Its health URL fails, and DNS or the provider's load balancer sends clients to the others.
 """
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Checks that a load balancer can take over an address, before anything changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from bulkhead.cluster.programs import Program

@@ -4,8 +4,6 @@ The one with the fewest addresses comes first, so that a mistake does the least 
 address returns to its owner in the inventory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial

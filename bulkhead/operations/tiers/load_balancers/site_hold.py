@@ -1,7 +1,5 @@
 """Holds one application's requests on the load balancers, during a pause for a migration (ADR 55)."""
 
-from __future__ import annotations
-
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.haproxy import RuntimeApi
 from bulkhead.config.inventory import Inventory

@@ -5,8 +5,6 @@ by then is interrupted. A mark on the host keeps a reboot, a converge or a deplo
 an operator has drained.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field

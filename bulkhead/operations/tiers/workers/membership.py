@@ -1,7 +1,5 @@
 """How a worker host joins and leaves the cluster."""
 
-from __future__ import annotations
-
 from bulkhead.config.description.background import needs_workers
 from bulkhead.config.footprint import Footprint
 from bulkhead.config.tiers import CATCH_UP_UNIT

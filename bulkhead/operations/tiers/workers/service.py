@@ -1,7 +1,5 @@
 """How a worker host leaves service and returns. No task is lost."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from bulkhead.config.description.background import needs_workers

@@ -1,7 +1,5 @@
 """Saturated pools: all threads are in use, and requests are queued."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bulkhead.cluster.busy import Busy

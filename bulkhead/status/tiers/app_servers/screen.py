@@ -1,9 +1,6 @@
 """Draws the sections of the screen for traffic and pools."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from rich.console import Group, RenderableType
 from rich.table import Table
@@ -14,9 +11,7 @@ from bulkhead.status.tier import Section
 from bulkhead.status.tiers.app_servers.traffic import PoolTraffic, outcome
 from bulkhead.status.units import duration
 from bulkhead.status.widgets import BAD, GOOD, QUIET, SHOWN_ROWS, columns, styled
-
-if TYPE_CHECKING:
-    from bulkhead.status.report import View
+lazy from bulkhead.status.report import View
 
 
 def _traffic(rows: tuple[PoolTraffic, ...]) -> RenderableType:

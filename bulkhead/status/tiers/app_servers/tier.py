@@ -1,7 +1,5 @@
 """What `bulkhead status` reads and checks on the hosts of the application."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

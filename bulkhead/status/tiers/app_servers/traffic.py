@@ -1,7 +1,5 @@
 """Clients' requests of the last minutes, from the load balancers' meters (node/load_balancers/)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Combines the brokers' reports into one view of their cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Brokers: which run, which can stop safely, and what blocks publishers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.cluster import rabbitmq

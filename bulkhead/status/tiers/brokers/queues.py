@@ -1,7 +1,5 @@
 """Queues: backlog, consumers, and why a queue is stuck."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,9 +1,5 @@
 """Draws the sections of the screen for brokers and queues."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from rich.console import RenderableType
 from rich.text import Text
 
@@ -12,9 +8,7 @@ from bulkhead.status.tiers.brokers.members import RUNNING, Broker
 from bulkhead.status.tiers.brokers.queues import Queue, abridged
 from bulkhead.status.units import byte_count, duration
 from bulkhead.status.widgets import BAD, GOOD, QUIET, SHOWN_ROWS, columns, few, number, state_label, styled
-
-if TYPE_CHECKING:
-    from bulkhead.status.report import View
+lazy from bulkhead.status.report import View
 
 
 def broker_table(rows: tuple[Broker, ...]) -> RenderableType:

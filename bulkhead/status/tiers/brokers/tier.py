@@ -1,7 +1,5 @@
 """What `bulkhead status` reads and checks on the brokers."""
 
-from __future__ import annotations
-
 from bulkhead.cluster import rabbitmq
 from bulkhead.config.logins import operator_logins
 from bulkhead.node.brokers import probe

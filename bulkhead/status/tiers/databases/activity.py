@@ -1,7 +1,5 @@
 """Sessions that block others in the application's database, and what its schema keeps for older releases."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """PostgreSQL backups: their state and age, and the window for point-in-time recovery."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass

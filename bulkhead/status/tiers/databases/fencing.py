@@ -1,7 +1,5 @@
 """Database hosts that `bulkhead db.promote` has fenced."""
 
-from __future__ import annotations
-
 from bulkhead.config.fence import newest
 from bulkhead.config.problem import listed
 from bulkhead.status.codes import Code

@@ -1,7 +1,5 @@
 """The PostgreSQL cluster, and the etcd cluster that elects its primary."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.cluster import patroni

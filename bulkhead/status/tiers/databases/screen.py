@@ -1,9 +1,5 @@
 """Draws the sections of the screen for the database and the backups."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from rich.console import Group, RenderableType
 from rich.text import Text
 
@@ -14,9 +10,7 @@ from bulkhead.status.tiers.databases.members import Database
 from bulkhead.status.units import byte_count
 from bulkhead.status.volume_backups import VolumeBackups
 from bulkhead.status.widgets import BAD, GOOD, ago, columns, state_label, styled
-
-if TYPE_CHECKING:
-    from bulkhead.status.report import View
+lazy from bulkhead.status.report import View
 
 
 def _database(database: Database) -> RenderableType:

@@ -1,7 +1,5 @@
 """What `bulkhead status` reads and checks on the database hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any

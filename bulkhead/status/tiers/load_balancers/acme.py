@@ -1,7 +1,5 @@
 """Public certificates from an ACME authority: missing, expired, or not renewed."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Public addresses and virtual IPs (VIPs): their actual and preferred owners, and whether they serve."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bulkhead.config.inventory import CLOUD, Inventory, VirtualAddress

@@ -1,7 +1,5 @@
 """An environment in a cloud: the targets of the cloud's load balancer, public ports and public addresses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bulkhead.cluster.cloud_model import Target

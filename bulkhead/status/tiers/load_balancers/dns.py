@@ -1,7 +1,5 @@
 """Whether DNS sends clients to a failed load balancer, and whether DNS failover works."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from bulkhead.cluster.connections import map_hosts

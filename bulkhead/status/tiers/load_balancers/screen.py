@@ -1,9 +1,5 @@
 """Draws the sections of the screen for the load balancers."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from rich.console import RenderableType
 from rich.text import Text
 
@@ -11,9 +7,7 @@ from bulkhead.status.tier import Section
 from bulkhead.status.tiers.load_balancers.addresses import Address
 from bulkhead.status.tiers.load_balancers.cloud import HEALTHY
 from bulkhead.status.widgets import BAD, GOOD, QUIET, columns, styled
-
-if TYPE_CHECKING:
-    from bulkhead.status.report import View
+lazy from bulkhead.status.report import View
 
 
 def _addresses(view: View) -> RenderableType:

@@ -1,7 +1,5 @@
 """Long-running and scheduled commands: where they run, and the result of the last run."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

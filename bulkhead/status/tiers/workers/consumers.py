@@ -1,7 +1,5 @@
 """Worker hosts: their consumers, whether they are drained, and which one holds the scheduler's lease."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,18 +1,12 @@
 """Draws the sections of the screen for workers, processes and timers."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from rich.console import RenderableType
 
 from bulkhead.status.tier import Section
 from bulkhead.status.tiers.workers.background import Process, Timer
 from bulkhead.status.tiers.workers.consumers import RUNNING, Worker
 from bulkhead.status.widgets import BAD, columns, host_list, styled
-
-if TYPE_CHECKING:
-    from bulkhead.status.report import View
+lazy from bulkhead.status.report import View
 
 
 def _workers(rows: tuple[Worker, ...], scheduler: str | None) -> RenderableType:

@@ -1,7 +1,5 @@
 """Celery tasks that keep failing in the live release."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from bulkhead.config.problem import listed

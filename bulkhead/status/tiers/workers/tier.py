@@ -1,7 +1,5 @@
 """What `bulkhead status` checks on the worker hosts."""
 
-from __future__ import annotations
-
 from bulkhead.node.application import probe
 from bulkhead.status.judge import Judge
 from bulkhead.status.tier import Fields, Response, TierStatus

@@ -1,7 +1,5 @@
 """The canary analysis: one watch from the canary's switch on, with a verdict after each batch."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Callable, Sequence

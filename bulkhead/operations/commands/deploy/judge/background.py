@@ -1,16 +1,11 @@
 """Runs calls in daemon threads, because neither a rollback nor the command's exit may wait for a probe."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import Future
 from threading import Thread
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def in_background(call: Callable[..., T], *arguments: object) -> Future[T]:
+def in_background[T](call: Callable[..., T], *arguments: object) -> Future[T]:
     future: Future[T] = Future()
 
     def run() -> None:

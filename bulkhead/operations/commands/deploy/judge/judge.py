@@ -1,7 +1,5 @@
 """Decides whether a release works: during its rollout, after it, and after a rollback."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Collection, Iterator, Sequence

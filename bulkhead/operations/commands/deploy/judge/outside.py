@@ -1,7 +1,5 @@
 """The external check: verifies that each public address serves the new release."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Collection
 from dataclasses import dataclass

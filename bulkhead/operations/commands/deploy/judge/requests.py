@@ -1,7 +1,5 @@
 """An application's requests before and during a deploy, and the release that each one reached."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """Checks switched servers with requests of the deploy's own. Each check returns a list of problems."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
 

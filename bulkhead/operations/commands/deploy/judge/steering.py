@@ -3,8 +3,6 @@
 The load balancers enforce the limits (templates/haproxy/pools.cfg.j2), so they hold if the deploy is killed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bulkhead.cluster.connections import Connections

@@ -1,7 +1,5 @@
 """Compares the tasks of the switched workers with those before the deploy."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence

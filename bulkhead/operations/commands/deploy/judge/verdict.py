@@ -1,7 +1,5 @@
 """Compares the requests of switched servers with those before the deploy. No I/O."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Visits the site's pages before and after a deploy, and reports what a user would find broken."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

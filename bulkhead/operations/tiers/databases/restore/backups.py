@@ -1,7 +1,5 @@
 """The backups before and after a restore."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 

@@ -1,7 +1,5 @@
 """Chooses the backup for a target time, or explains why that time cannot be restored."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

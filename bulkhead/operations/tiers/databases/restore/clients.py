@@ -1,7 +1,5 @@
 """What a restore means for the application: its migrations, its cache, its logins and its release."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 

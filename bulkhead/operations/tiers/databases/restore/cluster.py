@@ -1,7 +1,5 @@
 """The database hosts that a restore works on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """Earlier restores, from the ledger: the remaining steps of an interrupted one, and the timeline branches."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

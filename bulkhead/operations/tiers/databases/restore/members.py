@@ -1,7 +1,5 @@
 """Stops, starts and clones Patroni's members during a restore."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """A restore's plan as data. It derives from facts alone, so that it can be shown, recorded and resumed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any

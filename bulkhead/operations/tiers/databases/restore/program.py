@@ -1,7 +1,5 @@
 """The restore program on the database hosts: starts and follows restores and drills."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

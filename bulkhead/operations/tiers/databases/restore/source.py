@@ -1,7 +1,5 @@
 """The backup and timeline for a point in time, as node/database_restore/sources.py chooses them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
