@@ -44,7 +44,7 @@ def _unsized(application: Mapping[str, Any]) -> dict[str, Any]:
 def _pools(application: Mapping[str, Any], pools: Mapping[str, Any]) -> dict[str, Any]:
     interface = "asgi" if application.get("asgi") and not application.get("wsgi") else "wsgi"
     # `web:` without fields is a pool with all defaults.
-    declared = {name: {} if pool is None else pool for name, pool in pools.items()}
+    declared: dict[str, Any] = {name: {} if pool is None else pool for name, pool in pools.items()}
     taken = {pool.get("port") for pool in declared.values() if isinstance(pool, Mapping)}
     first = Footprint.of(application).first_pool_port
     ports = (port for port in range(first, 65536) if port not in taken)
@@ -66,7 +66,7 @@ def _pools(application: Mapping[str, Any], pools: Mapping[str, Any]) -> dict[str
 
 
 def _queues(queues: Mapping[str, Any]) -> dict[str, Any]:
-    declared = {name: {} if queue is None else queue for name, queue in queues.items()}
+    declared: dict[str, Any] = {name: {} if queue is None else queue for name, queue in queues.items()}
     return {
         name: _timeouts(queue, QUEUE_TIMES) if isinstance(queue, Mapping) else queue
         for name, queue in declared.items()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -44,7 +45,7 @@ def save(node: ApplicationHost, rollout: Rollout) -> None:
 
 def note_invocations(node: ApplicationHost, invocations: dict[str, str]) -> None:
     if (rollout := load(node)) and rollout.changes_settings:
-        save(node, Rollout(**asdict(rollout) | {"invocations": rollout.invocations | invocations}))
+        save(node, dataclasses.replace(rollout, invocations=rollout.invocations | invocations))
 
 
 def start_lease() -> None:

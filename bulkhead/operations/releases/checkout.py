@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
+from typing import Any
 
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
@@ -49,7 +50,9 @@ class Checkout:
         self._hosts = [hosts[name] for name in sorted(hosts)[:COPIES]] if self._files() else []
         outputs = connections.map_hosts(self._hosts, self._read) if self._hosts else {}
         self._copies = {host: json.loads(text) for host, text in outputs.items() if isinstance(text, str)}
-        newest = max([{}, *self._copies.values()], key=lambda copy: copy.get("serial", 0))
+        newest: dict[str, Any] = max(
+            self._copies.values(), key=lambda copy: copy.get("serial", 0), default={}
+        )
         self._serial: int = newest.get("serial", 0)
         self._changes = {path: Change(**change) for path, change in newest.get("files", {}).items()}
 

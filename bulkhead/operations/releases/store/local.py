@@ -8,7 +8,7 @@ import os
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, fields
+from dataclasses import asdict, fields, replace
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +28,7 @@ def manifest_of(store: Path, release: str) -> Manifest | None:
     try:
         values = json.loads(manifest_file.read_text())
         layers = tuple(Layer(**_fields_of(Layer, layer)) for layer in values.get("layers", ()))
-        return Manifest(**_fields_of(Manifest, values) | {"layers": layers})
+        return replace(Manifest(**_fields_of(Manifest, values)), layers=layers)
     except (AttributeError, TypeError, ValueError) as error:
         raise FailedError(
             f"{manifest_file} cannot be read ({error}).",
