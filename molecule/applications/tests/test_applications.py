@@ -3,13 +3,16 @@
 import contextlib
 import json
 import re
+import shlex
 import shutil
+import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 import pytest
 
+from bulkhead.config import secrets
 from bulkhead.config.inventory import load
 from bulkhead.errors import FailedError, RefusedError, RolledBackError
 from bulkhead.operations.skeleton.machine import STARTED
@@ -25,6 +28,8 @@ from tests.webhook import Webhook
 
 HOSTS = ("host1", "host2", "host3")
 ENTRIES = STATE / "inventory/group_vars/all/applications.yml"
+SECRETS = STATE / "inventory/group_vars/all/secrets.yml"
+MONITORED = {"haproxy_stats_password": "8404/metrics", "rabbitmq_operator_password": "15671/api/whoami"}
 PAIRS = [("shop", "blog"), ("blog", "shop")]
 FAILOVER_SECONDS = 60  # docs/databases.md
 
@@ -69,6 +74,16 @@ def store(name):
 
 def max_connections():
     return int(on("host1", "sudo -iu postgres psql -Atc 'SHOW max_connections'"))
+
+
+def monitoring_statuses(values):
+    """The HTTP statuses that an external monitor gets with the logins in these secrets."""
+    curl = "curl -s -o /dev/null -w '%{http_code}' --cacert /etc/bulkhead/pki/ca.crt"
+    user, address = f"operator{values.get('login_suffix', '')}", load().host("host1").node_address
+    return {
+        on("host1", f"{curl} --user {shlex.quote(f'{user}:{values[secret]}')} https://{address}:{place}")
+        for secret, place in MONITORED.items()
+    }
 
 
 def edit(text, *path):
@@ -308,15 +323,30 @@ def test_rotation_loses_no_request_and_waits_for_a_command_with_the_old_login():
 
     signed_url = get("shop", f"/stored/{store('shop')}")["url"]
     on("host2", "systemd-run --unit=long-command /usr/local/lib/bulkhead/release run sleep 3600")
+    old, started = secrets.read(SECRETS), time.time()
     with under_load("shop"), under_load("blog"):
-        bulkhead("secrets", "--rotate")
-        assert "long-command.service" in bulkhead("converge", exit_code=FailedError.exit_code)
+        output = bulkhead("secrets", "--rotate")  # changes only the file
+        healthy_status()  # operations still log in before the converge
+        output += bulkhead("converge", exit_code=FailedError.exit_code)
+        assert "long-command.service" in output
         assert {"shop", "shop_2"} <= logins()
         on("host2", "systemctl stop long-command")
-        bulkhead("converge")
+        output += bulkhead("converge")
     assert logins() == {"blog_2", "shop_2"}
     assert site("shop").attempt("GET", signed_url, "")[1].startswith("403")
     store("blog")
+
+    new = secrets.read(SECRETS)
+    assert [name for name in secrets.ROTATED if new[name] == old[name]] == []
+    for host in HOSTS:
+        output += on(host, f"ps -eo args && journalctl --since=@{started:.0f} --output=cat")
+    assert [name for name in secrets.ROTATED if new[name] in output] == []
+    on("host2", "rabbitmqctl --node rabbit@host1 ping")  # a new connection, with the new cookie
+
+    assert monitoring_statuses(old) == monitoring_statuses(new) == {"200"}
+    bulkhead("secrets", "--revoke")
+    bulkhead("converge")
+    assert (monitoring_statuses(old), monitoring_statuses(new)) == ({"401"}, {"200"})
 
 
 @pytest.mark.step(name="rotation")
