@@ -355,13 +355,13 @@ def test_second_converge_changes_nothing():
 
 
 @pytest.mark.step(name="upkeep")
-def test_rebooting_every_host_loses_no_request():
-    healthy_status()
-    boots = {host: on(host, STARTED) for host in HOSTS}
+def test_rebooting_the_primary_host_loses_no_request():
+    primary = healthy_status()["database"]["leader"]
+    boot = on(primary, STARTED)
     with under_load("shop"), under_load("blog"):
-        bulkhead("patch", "--reboot", "--yes")
+        bulkhead("patch", primary, "--reboot", "--yes")
     healthy_status()
-    assert [host for host in HOSTS if on(host, STARTED) == boots[host]] == []
+    assert on(primary, STARTED) != boot
 
 
 @pytest.mark.step(name="data")

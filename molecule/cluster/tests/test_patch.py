@@ -20,7 +20,7 @@ from breaking import (
 
 from bulkhead.config.places import project
 from bulkhead.operations.skeleton.machine import STARTED
-from tests.packages import NEEDS_REBOOT, PACKAGE, SERVICE, offer_upgrade
+from tests.packages import PACKAGE, SERVICE, offer_upgrade
 from tests.scenario import only_long, only_soak, shortened, wait_until
 
 pytestmark = pytest.mark.step(name="interruptions")
@@ -62,15 +62,6 @@ def loaded(inventory, token):
         yield
     print(load.summary)
     require_nothing_lost(load)
-
-
-def test_application_server_reboots_and_no_request_fails(inventory, token, fab):
-    offer("app2", NEEDS_REBOOT)
-    before = boots(["app2"])
-    with loaded(inventory, token):
-        patch(fab, "app2")
-    assert boots(["app2"]) != before
-    assert is_upgraded("app2")
 
 
 @only_long

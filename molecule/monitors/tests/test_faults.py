@@ -17,6 +17,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.etcd import Etcd
 from bulkhead.cluster.monitors import monitors_of
 from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.operations.skeleton.machine import STARTED
 from scripts.alert_reference import PIPELINE_SECONDS, alerts
 from tests.alert_faults import (
     Fault,
@@ -130,9 +131,11 @@ def test_deploy_and_patch_deliver_nothing(load: Load) -> None:
     (STATE / "journal/journal/changed.py").write_text(f"AT = {time.time()}\n")
     with load.counted("deploy") as deploy:
         bulkhead("deploy", "--yes", "--bake=0")
+    boots = {host: on(host, STARTED) for host in inventory().everyone}
     with load.counted("patch with a reboot of every host") as patch:
         bulkhead("patch", "--reboot", "--yes", "--drain-deadline=5")
     healthy_status()
+    assert [host for host in boots if on(host, STARTED) == boots[host]] == []
     wait_until_clear(lambda labels: labels["alertname"] == "OperationRunning" or is_firing(labels))
     firing = f'last_over_time(ALERTS{{alertstate="firing"}}[{time.time() - webhook.started:.0f}s])'
     print("Fired meanwhile:", *sorted({labels["alertname"] for labels in query(firing)}))
