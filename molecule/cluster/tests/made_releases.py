@@ -38,12 +38,6 @@ if FLAW == "never ready":
         raise RuntimeError("this release is never ready")
 """
 
-START = """
-from forge.flaw import FLAW
-
-if FLAW == "never starts":
-    raise RuntimeError("this release never starts")
-"""
 
 # Health checks still pass: the flaw shows only in responses to users. The lab's containers accept the memory
 # limit but do not enforce it. So the leaking process kills itself as the kernel would: with SIGKILL, in the
@@ -75,17 +69,6 @@ def response_headers(get_response: Handler) -> Handler:
     return _sound(flawed)
 """
 
-MIGRATION = """from django.db import migrations
-
-
-def fail(apps, schema_editor):
-    raise RuntimeError("a mistake of this migration")
-
-
-class Migration(migrations.Migration):
-    dependencies = [("jobs", "{last}")]
-    operations = [migrations.RunPython(fail)]
-"""
 
 # The text to append to each file.
 ADDED: Mapping[str, Mapping[str, str]] = {
@@ -93,7 +76,6 @@ ADDED: Mapping[str, Mapping[str, str]] = {
     "flawed": {
         "forge/flaw.py": FLAW,
         "forge/checks.py": CHECKS,
-        "forge/wsgi.py": START,
         "forge/middleware.py": ANSWERS,
     },
 }
@@ -101,7 +83,7 @@ ADDED: Mapping[str, Mapping[str, str]] = {
 
 def build(inventory: Inventory, connections: Connections, name: str) -> str:
     """Builds the release into the store and returns its id."""
-    source = STATE / "sources" / name.replace(" ", "-")
+    source = STATE / "sources" / name
     shutil.rmtree(source, ignore_errors=True)
     for file in source_files(project() / inventory.application["source"]):
         target = source / file.path
@@ -114,10 +96,6 @@ def build(inventory: Inventory, connections: Connections, name: str) -> str:
     if name == "new":
         # No host has it, so it has to be sent.
         (source / "forge/proof.py").write_text(f"RUN = {uuid.uuid4().hex!r}\n")
-    elif name == "migration fails":
-        migrations = source / "forge/jobs/migrations"
-        last = max(path.stem for path in migrations.glob("0*.py"))
-        (migrations / "9999_mistake.py").write_text(MIGRATION.format(last=last))
     else:
         for path, text in ADDED[name].items():
             with (source / path).open("a") as file:

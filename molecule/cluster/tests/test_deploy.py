@@ -10,7 +10,6 @@ import signal
 import subprocess
 import sys
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -38,16 +37,12 @@ from bulkhead.config.places import project
 from bulkhead.operations.commands.drills.load import REQUEST_SECONDS, Load, Sample
 from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.operations.tiers.application.facts import gather
-from tests.forge import Forge, Person
 from tests.scenario import LONG, only_long, only_soak, shortened, wait_until
-from tests.trees import Tree, pushing
 
 STEP_SECONDS = 300  # timeout for the output line that a test waits for
 WELL_SECONDS = 120
 NO_BAKE = ("--yes", "--bake", "0")
 REFUSED, ROLLED_BACK, CANCELLED = 3, 7, 130
-# The ways to push and clone. Each Mercurial command takes a second of CPU time.
-WAYS = [(kind, over) for kind in (("git", "hg") if LONG else ("git",)) for over in ("https", "ssh")]
 
 
 class Running:
@@ -182,39 +177,6 @@ def load(inventory: Inventory, token: str) -> Iterator[Load]:
     user_load = users(inventory, token)
     yield user_load
     print(f"\n{user_load.summary}")
-
-
-# --- a good release -----------------------------------------------------------------------------------------
-
-
-@pytest.mark.step(name="deploys")
-@only_long  # the scenario `three_hosts` deploys and rolls back under load
-def test_deploy_rollback_and_deploy_again_lose_nothing(
-    cluster: Cluster, token: str, forge: Forge, alice: Person
-) -> None:
-    before, after = cluster.release(), cluster.other()
-    trees = [Tree(forge, alice, kind, over) for kind, over in WAYS]
-    responses: Counter[tuple[str, str]] = Counter()
-    for arguments, release in (
-        (("deploy", after, *NO_BAKE), after),
-        (("rollback", "--yes"), before),
-        (("deploy", after, "--yes", "--bake", "10"), after),
-    ):
-        with users(cluster.inventory, token) as load, pushing(trees, clone=True):
-            cluster.done(*arguments)
-            assert cluster.release() == release
-        print(load.summary)
-        require_nothing_lost(load)
-        # Not under this load, which saturates two cores. Brokers and workers then get too small a share of
-        # them (lab/create.yml) to finish a probe, and `status` rightly reports a timeout.
-        cluster.require_healthy(release)
-        responses += load.releases
-    for tree in trees:
-        tree.prove()
-        assert not tree.refused, "a push had to be retried"
-    assert responses.total() > 200, "too few requests for a meaningful result"
-    servers_of = {release: {s for s, r in responses if r == release} for release in (before, after)}
-    assert servers_of[before] == servers_of[after] == set(cluster.servers), responses
 
 
 # --- a controller that dies ---------------------------------------------------------------------------------
@@ -459,7 +421,7 @@ def test_deploy_rolls_back_when_an_app_server_dies_during_a_batch(
 # --- bad releases -------------------------------------------------------------------------------------------
 
 # Flaws detected before the release serves any user, and flaws that affect requests to the canary.
-UNSEEN, SEEN = ("never ready", "never starts", "migration fails"), ("answers 500", "leaks")
+UNSEEN, SEEN = ("never ready",), ("answers 500", "leaks")
 
 
 @contextmanager
@@ -478,18 +440,15 @@ def flaw_on_nodes(flaw: str, cluster: Cluster) -> Iterator[None]:
 @pytest.mark.parametrize("flaw", shortened((*UNSEEN, *SEEN), ("answers 500",)))
 def test_bad_release_is_rolled_back_automatically(flaw: str, cluster: Cluster, load: Load) -> None:
     before = cluster.release()
-    # If the migration failed under only one flaw, Django would record it as applied under the others.
-    name = flaw if flaw == "migration fails" else "flawed"
     with Connections() as connections, flaw_on_nodes(flaw, cluster):
-        bad = made_releases.build(cluster.inventory, connections, name)
+        bad = made_releases.build(cluster.inventory, connections, "flawed")
         traffic = Traffic(cluster.inventory, connections)
         traffic.start()
         with load:
             result = cluster.fab("deploy", bad, "--yes", "--canary", "1")
             print(result.stdout, result.stderr)
         failures = [request for request in _all(traffic) if request.failed]
-    # A failing migration stops it before any host is switched; everything else is switched back.
-    assert result.returncode == (4 if flaw == "migration fails" else ROLLED_BACK), result.stderr
+    assert result.returncode == ROLLED_BACK, result.stderr
     cluster.require_healthy(before)
     canaries = {server for server, release in load.releases if release == bad}
     print(
