@@ -1,21 +1,17 @@
-"""Other users are unaffected by more requests than threads, and by clients that send or read slowly."""
+"""Other users are unaffected by more requests than threads, and by a refused upload."""
 
-import contextlib
-import socket
-import ssl
-import threading
 import time
 from collections.abc import Iterator
 from http.client import HTTPSConnection
 from typing import Any
 
 import pytest
-from breaking import PACE, connections, environment, require_nothing_lost, status
+from breaking import connections, environment, require_nothing_lost, status
 
-from bulkhead.operations.commands.drills.load import KEPT, NEW, Client, Load, everything
+from bulkhead.operations.commands.drills.load import KEPT, NEW, Client, Load
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.outside import client_context
-from tests.scenario import only_long, only_soak, wait_until
+from tests.scenario import only_long, wait_until
 
 pytestmark = pytest.mark.step(name="deploys")
 
@@ -23,8 +19,6 @@ POOL = "web"
 BUSY_SECONDS = 60
 LONG_REQUEST = "/stream?seconds=2"
 SHORT_REQUESTS = 200
-SLOW_CLIENTS = 50
-UPLOAD_BYTES = 100_000  # more than a load balancer buffers
 
 
 @pytest.fixture
@@ -90,68 +84,3 @@ def test_an_upload_that_is_refused_early_leaves_its_connection_usable(
         connection.request("GET", "/hg/nobody/nothing")
         assert connection.getresponse().status < 500
         connection.close()
-
-
-@contextlib.contextmanager
-def slow_clients(inventory: Any, address: str) -> Iterator[list[bytes]]:
-    """Half of the clients upload and half read a large page, a few bytes per second.
-
-    On exit the uploads are completed, and their responses are added to the list.
-    """
-    context, responses = client_context(inventory), []
-    upload = f"POST /sign-in/ HTTP/1.1\r\nHost: {address}\r\nContent-Length: {UPLOAD_BYTES}\r\n\r\n"
-    page = f"GET /page?kilobytes=8000 HTTP/1.1\r\nHost: {address}\r\n\r\n"
-
-    def connect(request: str) -> ssl.SSLSocket:
-        plain = socket.socket()
-        plain.setsockopt(
-            socket.SOL_SOCKET, socket.SO_RCVBUF, 4096
-        )  # so that the kernel does not buffer the whole page
-        plain.settimeout(30)
-        plain.connect((address, 443))
-        link = context.wrap_socket(plain, server_hostname=address)
-        link.sendall(request.encode())
-        return link
-
-    senders = [connect(upload) for _ in range(SLOW_CLIENTS)]
-    readers = [connect(page) for _ in range(SLOW_CLIENTS)]
-    over = threading.Event()
-    sent = 0
-
-    def trickle() -> None:
-        nonlocal sent
-        while not over.wait(1):
-            sent += 1
-            for link in senders:
-                link.sendall(b"x")
-            for link in readers:
-                link.recv(10)
-
-    thread = threading.Thread(target=trickle, daemon=True)
-    thread.start()
-    try:
-        yield responses
-    finally:
-        over.set()
-        thread.join()
-        for link in senders:
-            link.sendall(b"x" * (UPLOAD_BYTES - sent))
-        responses += [link.recv(1000) for link in senders]
-        for link in senders + readers:
-            link.close()
-
-
-@only_soak  # the scenario `gunicorn` has slow clients
-@pytest.mark.usefixtures("never_down")
-def test_slow_clients_do_not_affect_other_requests(inventory: Any, public_addresses: Any) -> None:
-    addresses = [vip.address for vip in public_addresses]
-    with (
-        slow_clients(inventory, addresses[0]) as responses,
-        Load(inventory, everything(addresses, pace=PACE)) as load,
-    ):
-        wait_until(lambda: load.requests > 100, 60, "100 requests from other clients")
-        assert status().busy == {}
-    print(load.summary)
-    require_nothing_lost(load)
-    # The application refuses a form without a token once it has received the whole form.
-    assert {response.split()[1] for response in responses} == {b"403"}

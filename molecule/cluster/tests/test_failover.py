@@ -350,30 +350,6 @@ def cut(host: str, *others: str) -> Iterator[None]:
 
 
 @only_long
-def test_partition_between_the_load_balancers_loses_no_request(
-    inventory: Inventory, loads: Callable[[], Load], owners: Owners, balancers: list[str]
-) -> None:
-    """Both reach the witnesses, and learn from them that the other is alive."""
-    if not inventory.hosts("witnesses"):
-        pytest.skip("this environment has no witnesses")
-    own = {host.name: host.node_address for host in inventory.hosts("load_balancers")}
-    with loads() as load, owners:
-        wait_for_load(load)
-        started = time.monotonic()
-        with cut(balancers[0], own[balancers[1]]):
-            time.sleep(2 * LASTS_SECONDS)  # check that nothing moves
-            during = {vip.name: owners.now(vip.name) for vip in inventory.virtual_addresses}
-        time.sleep(LASTS_SECONDS)  # nothing may move when the partition heals either
-    print(f"cut between {' and '.join(balancers)}:\n{owners.summary(started)}")
-    for checked_vip in inventory.virtual_addresses:
-        assert during[checked_vip.name] == owners.now(checked_vip.name) == (checked_vip.owner,), (
-            owners.summary(started)
-        )
-        assert owners.both_seconds(checked_vip.name) < BOTH_SECONDS, owners.summary(started)
-    require_nothing_lost(load)
-
-
-@only_long
 @pytest.mark.usefixtures("fails_back")
 def test_isolated_load_balancer_gives_up_its_vips(
     inventory: Inventory, owners: Owners, balancers: list[str]

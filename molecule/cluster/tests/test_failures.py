@@ -39,8 +39,8 @@ HOSTS = ("lb1", "lb2", "app1", "app2", "builder1", "replica", "leader")
 
 
 @only_long
-# The drills kill a load balancer, and test_bulk_load.py the primary.
-@pytest.mark.parametrize("host", shortened(HOSTS, ("app1", "replica"), only_soak))
+# The drills kill a load balancer, test_bulk_load.py the primary, and the scenario `dead_host` a standby.
+@pytest.mark.parametrize("host", shortened(HOSTS, ("app1",), only_soak))
 def test_site_responds_after_the_loss_of_any_one_host(
     host: str, nodes: Any, outside: Any, public_addresses: Any, fab: Any, fab_healthy: Any
 ) -> None:
