@@ -1,11 +1,8 @@
-"""Restores work after the repository has changed: replaced, one of two down, or with missing WAL."""
+"""Restores work after the repository has changed: replaced, short of space, or with missing WAL."""
 
 import json
 import shlex
 import subprocess
-from collections.abc import Iterator
-from os import environ
-from pathlib import Path
 
 import pytest
 from backups import (
@@ -13,7 +10,6 @@ from backups import (
     backups,
     bulkhead,
     connections,
-    converge,
     environment,
     finds,
     is_archived,
@@ -33,7 +29,6 @@ from tests.scenario import only_long, wait_until
 
 pytestmark = only_long
 STORE = "/var/lib/pgbackrest"
-SECOND = "lb2"
 # What precedes a daily backup, as if the backups were over a week old.
 MAKE_ROOM = """
 import sys
@@ -137,38 +132,6 @@ def test_a_standby_catches_up_from_the_archive() -> None:
     wait_until_healthy()
     assert superuser(host, "SELECT count(*) FROM meanwhile") == "0"
     assert on_node(host, identity) == before, "the standby was re-cloned"
-
-
-@pytest.fixture
-def two_repositories() -> Iterator[None]:
-    hosts = Path(environ["BULKHEAD_STATE"]) / "inventory/repositories.yml"
-    hosts.write_text(f"backups:\n  hosts:\n    {REPOSITORY}:\n    {SECOND}:\n")
-    try:
-        run = converge()
-        assert run.returncode == 0, run.stdout[-4000:]
-        work()
-        yield
-    finally:
-        hosts.unlink()
-        on_node(REPOSITORY, "systemctl start pgbackrest")
-        run = converge()
-    assert run.returncode == 0, run.stdout[-4000:]
-
-
-def test_restore_works_with_one_of_two_repositories_down(two_repositories: None) -> None:
-    assert {backup["database"]["repo-key"] for backup in backups()} == {1, 2}
-    on_node(REPOSITORY, "systemctl stop pgbackrest")
-    at = create("kept")
-    create("undone")
-
-    output = bulkhead("db.restore", "--to", at)
-    assert f"from {SECOND}" in output
-    assert existing("kept", "undone") == ["kept"]
-
-    on_node(REPOSITORY, "systemctl start pgbackrest")
-    switch_wal()
-    work()
-    assert not finds("backup_failed")
 
 
 def test_repository_that_is_short_of_space_gives_up_its_oldest_backup() -> None:

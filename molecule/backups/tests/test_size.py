@@ -5,12 +5,12 @@ import os
 import large
 from backups import findings, wait_until_healthy
 
-from tests.scenario import SOAK, only_long, wait_until
+from tests.scenario import only_soak, wait_until
 
-GIGABYTES = float(os.environ.get("BULKHEAD_PROOF_GIGABYTES", "20" if SOAK else "1"))
+GIGABYTES = float(os.environ.get("BULKHEAD_PROOF_GIGABYTES", "20"))
 
 
-@only_long
+@only_soak  # the scenario `restore` restores a copy
 def test_a_large_database_is_backed_up_and_restored(capsys) -> None:
     with capsys.disabled():
         print(f"{GIGABYTES:g} GB: {large.measure(GIGABYTES)}")

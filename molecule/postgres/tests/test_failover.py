@@ -13,13 +13,11 @@ from cluster import (
     is_read,
     leader,
     numbering,
-    on_node,
     podman,
     superuser,
     wait_until_healthy,
 )
 
-from tests import bulk_load
 from tests.scenario import only_long, stays, wait_until
 
 LIMIT_SECONDS = 35
@@ -74,41 +72,6 @@ def test_killed_primary_fails_over_and_rejoins_by_pg_rewind() -> None:
     )
     assert "running pg_rewind" in journal
     print(f"the old leader was a standby again after {took:.1f} s")
-
-
-@only_long  # the cluster scenario covers this, with users
-def test_failover_during_a_bulk_load_loses_no_row() -> None:
-    """The standbys are far behind, and the quorum guarantees that they have every acknowledged row."""
-    old = leader()
-    assert old
-    standbys = [member for member in MEMBERS if member != old]
-    unread_seconds: list[float] = []
-
-    def another_takes_over() -> bool:
-        unread = not any(is_read(member) for member in standbys)
-        # As soon as a member has the lease, it serves the reads.
-        if unread and not any(
-            member["role"] == "leader" and member["name"] != old
-            for member in ask("cluster").get("members", [])
-        ):
-            unread_seconds.append(time.monotonic() - killed)
-        return has_failed_over(old)
-
-    with numbering("bulk") as numbers:
-        bulk_load.leave_standbys_behind(on_node, old, [MEMBERS[member] for member in standbys])
-        podman("kill", old)
-        killed = time.monotonic()
-        took = wait_until(another_takes_over, LIMIT_SECONDS, "another member is the primary")
-        new = leader()
-        assert new
-        rows = "SELECT count(*) FROM numbers WHERE run = 'bulk'"
-        before = superuser(new, rows, APPLICATION)
-        wait_until(lambda: superuser(new, rows, APPLICATION) != before, 15, "rows on the new primary")
-    report(f"killed in a bulk load, another led after {took:.1f} s", numbers)
-    missing = numbers.missing(new)
-    podman("start", old)
-    assert missing == set()
-    assert unread_seconds == []
 
 
 def test_frozen_primary_fails_over_and_rejoins() -> None:

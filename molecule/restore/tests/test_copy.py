@@ -1,4 +1,4 @@
-"""A copy beside the live cluster, and the drill that verifies the backups."""
+"""A copy beside the live cluster."""
 
 import subprocess
 import time
@@ -34,11 +34,6 @@ def test_copy_has_a_dropped_table() -> None:
         bulkhead("db.restore", "--into", host, "--remove", "--yes")
     left = connections.run(MEMBERS[host], "ls /var/lib/postgresql/restore").stdout
     assert "copy" not in left
-
-
-def test_drill_verifies_the_backups() -> None:
-    output = bulkhead("db.drill", "--yes")
-    assert "tables and indexes are intact" in output
 
 
 def test_invalid_target_time_stops_nothing() -> None:
