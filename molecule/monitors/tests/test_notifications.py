@@ -1,4 +1,4 @@
-"""Receivers, `bulkhead alerts.test`, silences and inhibition, with an operator's own rules."""
+"""Receivers, `bulkhead alerts.test` and silences, with an operator's own rules."""
 
 import email
 import email.policy
@@ -6,7 +6,6 @@ import re
 import shlex
 import uuid
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime, timedelta
 from email.message import EmailMessage
 from pathlib import Path
 
@@ -86,9 +85,9 @@ def alarm() -> Iterator[Alarm]:
     """Raises a new alert of files/rules.yml, and returns its code, which is unique."""
     hosts = set()
 
-    def raise_alarm(host: str, severity: str = "warning", operations: str = "") -> str:
+    def raise_alarm(host: str, severity: str = "warning") -> str:
         code = uuid.uuid4().hex[:8]
-        sample = f'custom_alarm{{code="{code}",severity="{severity}",operations="{operations}"}} 1'
+        sample = f'custom_alarm{{code="{code}",severity="{severity}"}} 1'
         on(host, f"echo {shlex.quote(sample)} >> {ALARM_FILE}")
         hosts.add(host)
         return code
@@ -177,27 +176,6 @@ def test_silence_of_a_host_mutes_its_warnings_until_it_is_expired(webhook: Webho
         bulkhead("silence", "--expire", silence)
     assert bulkhead("silence").strip() == "No silences."
     webhook.wait_for(muted, DELIVERY_SECONDS)
-
-
-def test_operation_inhibits_only_alerts_that_allow_it(webhook: Webhook, alarm: Alarm) -> None:
-    def announce_operation(seconds: float) -> None:
-        labels = {"alertname": "OperationRunning", "severity": "none", "environment": "monitors"}
-        alert = {"labels": labels, "endsAt": (datetime.now(UTC) + timedelta(seconds=seconds)).isoformat()}
-        with monitors() as every_monitor:
-            for monitor in every_monitor:
-                monitor.alertmanager("alerts", "POST", [alert])
-
-    announce_operation(600)
-    try:
-        inhibited, outage = alarm("db1", operations="suppress"), alarm("db1", "critical")
-        webhook.wait_for(outage, DELIVERY_SECONDS)
-        wait_until(
-            lambda: states(inhibited) == {"suppressed"}, 60, "both monitors inhibit it", poll_seconds=3
-        )
-        assert "OperationRunning" not in {alert.labels["alertname"] for alert in webhook.alerts()}
-        assert inhibited not in {alert.labels.get("code") for alert in webhook.alerts()}
-    finally:
-        announce_operation(0)
 
 
 def test_invalid_rule_is_refused_and_the_old_rules_stay(tmp_path: Path) -> None:

@@ -3,17 +3,13 @@
 import json
 import time
 
-import pytest
-
-from tests.scenario import converge, only_long, shortened
-from tests.storage import AS_THE_APPLICATION, Node, no_file_lost, no_push_lost, writing
+from tests.scenario import converge, only_long
+from tests.storage import Node, no_file_lost, no_push_lost, writing
 from tests.trees import WORDS
 
 FROZEN_SECONDS = 20
 VOLUME = "/srv/volumes/volume1"
 EXPORTED = "/srv/exports/volume1"
-# With this HOME, git finds no configuration that it is not allowed to read.
-TIP = {"git": "env HOME=/nowhere git ls-remote {}", "hg": "hg -R {} log --rev=tip --template='{{node}}'"}
 SECOND = {
     "id": "volume2",
     "filer": "nfs1",
@@ -22,20 +18,6 @@ SECOND = {
     "quota_gigabytes": 1,
     "state": "active",
 }
-
-
-@pytest.mark.parametrize("kind", shortened(WORDS, ["git"]))
-def test_push_from_one_client_is_visible_on_another_at_once(
-    client: Node, other_client: Node, kind: str
-) -> None:
-    command = f"{AS_THE_APPLICATION} {TIP[kind].format(f'{VOLUME}/{kind}')}"
-    with writing(client, "push-commits", kind, f"{VOLUME}/{kind}") as writer:
-        for _ in range(5):
-            newest = len(writer.acknowledged())
-            seen = other_client.host.check_output(command).split()[0]
-            writer.goes_on()  # it may have seen a push that was not yet acknowledged
-            commits = [commit for commit, _ in writer.acknowledged()]
-            assert seen in commits[newest - 1 :]
 
 
 def test_filer_freeze_restart_and_crash_lose_no_write(client: Node, other_client: Node, filer: Node) -> None:

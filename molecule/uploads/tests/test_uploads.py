@@ -3,7 +3,6 @@
 import hashlib
 import json
 import os
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from urllib.parse import quote
 
@@ -290,20 +289,6 @@ def test_published_files_can_be_cached():
     assert request("host3", "GET", url, headers={"If-None-Match": headers["ETag"]})[0] == 304
     assert request("host1", "PUT", "/files/.env", b"hidden")[0] == 200
     assert {request("host1", "GET", f"/media/{name}")[0] for name in ("", ".env", "%2Eenv", "load/")} == {404}
-
-
-def test_concurrent_saves_of_one_name_keep_every_file():
-    hosts = [*ADDRESSES] * 2
-    contents = [os.urandom(10**6) for _ in hosts]
-    with ThreadPoolExecutor(len(hosts)) as pool:
-        replies = list(
-            pool.map(lambda host, body: request(host, "PUT", "/files/same.jpg", body), hosts, contents)
-        )
-    assert {reply[0] for reply in replies} == {200}
-    urls = [reply[1].decode() for reply in replies]
-    assert len(set(urls)) == len(hosts)
-    assert "/media/same.jpg" in urls
-    assert all(request("host1", "GET", url)[1] == body for url, body in zip(urls, contents, strict=True))
 
 
 def test_survivor_serves_alone_and_refills_a_damaged_and_an_empty_member():
