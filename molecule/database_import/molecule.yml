@@ -3,3 +3,4 @@
 # the application's host.
 scenario:
   name: database_import
+  test_sequence: [create, prepare, converge, verify, destroy]

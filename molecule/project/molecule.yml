@@ -3,3 +3,4 @@
 # command and uploads that all servers share.
 scenario:
   name: project
+  test_sequence: [create, prepare, converge, verify, destroy]

@@ -3,6 +3,7 @@
 # database, broker, builder and real clients. Nodes that need NFS have their own kernel.
 scenario:
   name: storage
+  test_sequence: [create, prepare, converge, verify, destroy]
 verifier:
   additional_files_or_dirs:
     - ../../../tests/infra/test_nfs_server.py
