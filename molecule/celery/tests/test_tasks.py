@@ -252,7 +252,7 @@ def test_secrets_are_on_no_command_line(cluster: Cluster, working: Release) -> N
         assert secret not in shown
 
 
-@only_long  # the scenario `cluster` tests this through the web pages
+@only_long
 def test_new_repository_appears_in_the_activity_feed(cluster: Cluster, working: Release) -> None:
     """Follows the forge's own tasks from their creation to the rows that the page shows."""
     name = f"r{time.time():.0f}"

@@ -12,12 +12,17 @@ from tests.sequence.cluster import Cluster
 from tests.sequence.operations import OPERATIONS, first_backup
 from tests.sequence.steps import Step, generate, parse
 
+# The operations that no other scenario has. The restore is of both applications.
+FIXED_STEPS = "recreate:standby rejoin:primary restore:1.21"
+
 
 def sequences() -> dict[str, list[Step]]:
     if text := os.environ.get("BULKHEAD_SEQUENCE_STEPS"):
         return {"replay": parse(OPERATIONS, text)}
+    if not SOAK and "BULKHEAD_SEQUENCE_SEEDS" not in os.environ:
+        return {"fixed": parse(OPERATIONS, FIXED_STEPS)}
     length = int(os.environ.get("BULKHEAD_SEQUENCE_LENGTH", 20 if SOAK else len(OPERATIONS)))
-    seeds = os.environ.get("BULKHEAD_SEQUENCE_SEEDS", "1 2 3" if SOAK else "1").split()
+    seeds = os.environ.get("BULKHEAD_SEQUENCE_SEEDS", "1 2 3").split()
     return {f"seed {seed}": generate(OPERATIONS, int(seed), length) for seed in seeds}
 
 
