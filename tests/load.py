@@ -1,4 +1,8 @@
-"""Reads, writes, jobs and uploads through the public addresses. Counts those that fail or get lost."""
+"""The scenarios' HTTP traffic.
+
+`Load` sends numbered reads, writes, jobs and uploads, and counts those that fail or get lost. `visitors` do
+not wait for each other, so that a held request hides no later failure.
+"""
 
 from __future__ import annotations
 
@@ -6,20 +10,27 @@ import itertools
 import math
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from bulkhead.config import inventory
 from bulkhead.node.waiting import poll_until
 from tests.scenario import LONG, wait_until
-from tests.sequence.site import Site
+from tests.sequence.site import PATIENT_SECONDS, Site
 
 PAUSE_SECONDS = 0.5
 UPLOAD_PAUSE_SECONDS = 3
 RECOVERY_SECONDS = 300
 RUNNING_SECONDS = 5  # a job that was sent this close to a crash may have been running
 PATHS = {"reads": "/", "rows": "/rows/{}", "jobs": "/jobs/{}", "uploads": "/files/{}"}
+# docs/dead-host.md: at a live host, only requests that are sent this soon after a failure may fail.
+FAILING_SECONDS = 10
+VISITORS_RECOVERY_SECONDS = 180
+STEADY_SECONDS = 5
+
+Client = Callable[[], str]  # sends a request, and returns the cause of its failure or ""
 
 
 @dataclass(frozen=True)
@@ -114,7 +125,7 @@ class Load:
             recent = [
                 request for request in self._requests if request.kind == kind and request.sent > started
             ]
-            count = math.ceil(5 / self._pauses[kind])
+            count = math.ceil(STEADY_SECONDS / self._pauses[kind])
             return len(recent) >= count and all(request.succeeded for request in recent[-count:])
 
         wait_until(lambda: all(map(is_steady, self._pauses)), RECOVERY_SECONDS, "the site serves again")
@@ -162,3 +173,84 @@ class Load:
         )
         print(f"\n{title} ({seconds:.0f} s): {counts}")
         assert (counts.lost_rows, counts.lost_jobs, counts.lost_uploads) == (0, 0, 0), f"{title}: {counts}"
+
+
+@dataclass
+class Visit:
+    kind: str
+    sent: float  # seconds since the visitors started
+    seconds: float | None = None  # until the response
+    failure: str = ""
+
+
+class Visits(list[Visit]):
+    def __init__(self) -> None:
+        self.started = time.monotonic()
+
+    def elapsed(self) -> float:
+        return time.monotonic() - self.started
+
+    def failed(self, after: float = 0) -> list[Visit]:
+        return [visit for visit in self if visit.failure and visit.sent > after]
+
+    def wait_until_steady(self) -> None:
+        """Waits until no request is held, and the recent ones have succeeded."""
+        earliest = max(self.elapsed(), FAILING_SECONDS) + STEADY_SECONDS
+
+        def is_steady() -> bool:
+            now = self.elapsed()
+            is_held = any(visit.seconds is None and visit.sent < now - 2 for visit in self)
+            return now > earliest and not is_held and not self.failed(now - STEADY_SECONDS)
+
+        wait_until(is_steady, VISITORS_RECOVERY_SECONDS, "the site serves again")
+
+    def summary(self) -> Iterator[str]:
+        for kind in dict.fromkeys(visit.kind for visit in self):
+            own = [visit for visit in self if visit.kind == kind]
+            failures = [f"{visit.sent:.0f} s ({visit.failure[:3]})" for visit in own if visit.failure]
+            wait = max((visit.seconds or 0 for visit in own if not visit.failure), default=0)
+            yield f"{kind}: waited up to {wait:.0f} s; {len(failures)} of {len(own)} failed {failures or ''}"
+
+
+@contextmanager
+def visitors(title: str, clients: Mapping[str, Client], pause_seconds: float = 1) -> Iterator[Visits]:
+    """Each client sends a request after every pause, during the block and until the site is steady."""
+    visits, stop = Visits(), threading.Event()
+
+    def send(kind: str) -> None:
+        visits.append(visit := Visit(kind, visits.elapsed()))
+        visit.failure = clients[kind]()
+        visit.seconds = visits.elapsed() - visit.sent
+
+    def schedule() -> None:
+        for kind in itertools.cycle(clients):
+            pool.submit(send, kind)
+            if stop.wait(pause_seconds / len(clients)):
+                return
+
+    pool = ThreadPoolExecutor(len(clients) * PATIENT_SECONDS)
+    pool.submit(schedule)
+    try:
+        yield visits
+        visits.wait_until_steady()
+    finally:
+        stop.set()
+        pool.shutdown()
+        print(f"\n{title}", *visits.summary(), sep="\n  ")
+
+
+def clients_at(hosts: Sequence[str]) -> dict[str, Client]:
+    """Clients of the ordinary project, which alternate between these hosts."""
+    cluster = inventory.load()
+    site = Site(cluster)
+    site.response_seconds = PATIENT_SECONDS
+
+    def client(method: str, path: str) -> Client:
+        addresses = itertools.cycle(cluster.host(host).address for host in hosts)
+        return lambda: site.attempt(method, path, next(addresses))[1]
+
+    return {
+        "reads": client("GET", "/"),
+        "writes": client("POST", "/rows/0"),
+        "jobs": client("POST", "/jobs/0"),
+    }

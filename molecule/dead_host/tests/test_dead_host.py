@@ -26,8 +26,7 @@ from tests.lab_operator import (
     run,
     take_backup,
 )
-from tests.load import Load
-from tests.ordinary.visitors import FAILING_SECONDS, Visits, clients_at, visitors
+from tests.load import FAILING_SECONDS, Load, Visits, clients_at, visitors
 from tests.pebble import shell
 from tests.scenario import wait_until
 from tests.sequence.site import Site

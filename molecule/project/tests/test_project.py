@@ -3,18 +3,13 @@
 import json
 import os
 import subprocess
-import threading
-import time
-from collections import Counter
-from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from pathlib import Path
 
+from tests.load import visitors
 from tests.scenario import wait_until
 
 REPOSITORY = Path(os.environ["BULKHEAD_STATE"], "board")
-CLIENTS = 3
 CLOCK_SECONDS = 30
 
 
@@ -25,31 +20,6 @@ def commit_edition(name: str) -> None:
     subprocess.run(
         ["git", *author, "commit", "--all", "--quiet", "--message", name], cwd=REPOSITORY, check=True
     )
-
-
-@contextmanager
-def clients(ask: Callable[[], str]) -> Iterator[Counter[str]]:
-    """Runs clients that repeat a request, and yields the count of each result."""
-    results: Counter[str] = Counter()
-    stop = threading.Event()
-
-    def run() -> None:
-        while not stop.is_set():
-            try:
-                result = ask()
-            except OSError as error:
-                result = repr(error)
-            results[result] += 1
-            time.sleep(0.1)  # ten requests per second at most
-
-    with ThreadPoolExecutor(CLIENTS) as pool:
-        running = [pool.submit(run) for _ in range(CLIENTS)]
-        try:
-            yield results
-        finally:
-            stop.set()
-    for client in running:
-        client.result()
 
 
 def test_servers_count_visits_in_the_cache(outside) -> None:
@@ -64,12 +34,24 @@ def test_a_new_edition_is_deployed_and_rolled_back_under_load(outside, fab) -> N
         response = outside.get("/")
         return json.loads(response.body)["edition"] if response.status == 200 else f"HTTP {response.status}"
 
+    seen = set()
+
+    def read() -> str:
+        try:
+            seen.add(edition())
+        except OSError as error:
+            return repr(error)
+        return ""
+
     def clock() -> str:
         return json.loads(outside.get("/").body)["clock"]
 
     place = outside.ask("POST", "/upload", body=b"from the first edition").body.decode()
     commit_edition("second")
-    with clients(edition) as results, ThreadPoolExecutor() as beside:
+    with (
+        visitors("deploy and rollback", {"reads": read}, pause_seconds=0.1) as visits,
+        ThreadPoolExecutor() as beside,
+    ):
         stream = beside.submit(outside.get, "/stream")
         result = fab("deploy", "--yes", "--bake", "0")
         assert result.returncode == 0, result.stdout + result.stderr
@@ -81,5 +63,5 @@ def test_a_new_edition_is_deployed_and_rolled_back_under_load(outside, fab) -> N
         assert edition() == "first"
         wait_until(lambda: clock() == "first", CLOCK_SECONDS, "the command runs from the old release")
         assert stream.result().body.endswith(b"end\n"), "a stream was cut"
-    print(dict(results))
-    assert set(results) == {"first", "second"}
+    assert visits.failed() == []
+    assert seen == {"first", "second"}

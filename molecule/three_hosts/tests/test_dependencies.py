@@ -10,7 +10,7 @@ import pytest
 from bulkhead.config import inventory
 from bulkhead.operations.skeleton.containers import Nodes
 from tests.lab_operator import findings, healthy_status, on
-from tests.ordinary.visitors import FAILING_SECONDS, clients_at, visitors
+from tests.load import FAILING_SECONDS, clients_at, visitors
 from tests.scenario import only_long, shortened, wait_until
 from tests.sequence.site import Site
 

@@ -7,9 +7,8 @@ from bulkhead.config import inventory
 from bulkhead.errors import RefusedError
 from tests.health_checked_site import health
 from tests.lab_operator import bulkhead, container, findings, healthy_status, on, run, status
-from tests.load import Load
+from tests.load import FAILING_SECONDS, Load, clients_at, visitors
 from tests.ordinary import changes
-from tests.ordinary.visitors import FAILING_SECONDS, clients_at, visitors
 from tests.scenario import only_long
 from tests.sequence.site import PATIENT_SECONDS, Site
 

@@ -11,8 +11,8 @@ import threading
 import time
 from base64 import b64encode
 from contextlib import closing, contextmanager
+from functools import partial
 from http.client import HTTPException
-from itertools import cycle
 
 import pytest
 import yaml
@@ -20,6 +20,7 @@ import yaml
 from bulkhead.errors import FailedError, PartialError, RefusedError, SettingsError
 from bulkhead.node.waiting import poll_until
 from bulkhead.status.outside import Connection
+from tests.load import visitors
 from tests.pebble import shell
 from tests.tutorial import DOMAIN, SERVERS, commands
 
@@ -72,30 +73,22 @@ class Operator:
     def statuses(self):
         return [self.get("/", address).status for address in ADDRESSES]
 
+    def read(self, address):
+        """The cause of the failure, or ""."""
+        try:
+            status = self.get("/", address).status
+        except (OSError, HTTPException) as error:
+            return repr(error)
+        return "" if status == 200 else str(status)
+
     @contextmanager
     def traffic(self):
-        """Up to four requests a second, of which none may fail."""
-        results, stop = [], threading.Event()
-
-        def send():
-            for address in cycle(ADDRESSES):
-                if stop.wait(0.25):
-                    return
-                try:
-                    results.append((time.strftime("%T"), address, self.get("/", address).status))
-                except (OSError, HTTPException) as error:
-                    results.append((time.strftime("%T"), address, error))
-
-        (thread := threading.Thread(target=send)).start()
-        try:
+        """Four requests a second, of which none may fail."""
+        clients = {address: partial(self.read, address) for address in ADDRESSES}
+        with visitors("traffic", clients, pause_seconds=0.75) as visits:
             yield
-        finally:
-            stop.set()
-            thread.join()
-            failed = [result for result in results if result[-1] != 200]
-            print(f"{len(failed)} of {len(results)} requests failed", *failed[:20], sep="\n")
-        assert results
-        assert not failed
+        assert visits
+        assert visits.failed() == []
 
     def change_source(self):
         with (self.reader.home / "shop/hello/urls.py").open("a") as file:

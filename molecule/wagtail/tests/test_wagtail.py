@@ -14,7 +14,7 @@ from bulkhead.node.waiting import poll_until
 from bulkhead.status.outside import Connection
 from tests.browser import Browser
 from tests.lab_operator import RECOVERY_SECONDS, container, run
-from tests.ordinary.visitors import FAILING_SECONDS, visitors
+from tests.load import FAILING_SECONDS, visitors
 from tests.sequence.site import PATIENT_SECONDS
 from tests.tutorial import DOMAIN, commands, reader_for
 
