@@ -16,8 +16,6 @@ from tests.scenario import wait_until
 # Five kernels on two cores, and a filer that may just have been booted.
 PATIENCE_SECONDS = 900
 RETRY_SECONDS = 1
-# The pause of users who push and clone, so that their clients leave CPU time for the system under test.
-REST_SECONDS = 10
 # Errors that no client may get while a filer is down. A request to retry later is allowed.
 WRONG = re.compile(r"no repository|not found|permission denied|corrupt|bad object|missing|abandoned", re.I)
 
@@ -147,17 +145,13 @@ class Tree:
 
     # --- a stream of pushes ---
 
-    def keep_pushing(self, stop: threading.Event, *, clone: bool) -> None:
+    def keep_pushing(self, stop: threading.Event) -> None:
         while not stop.is_set():
             self.commit()
             while not self.push():
                 if stop.wait(RETRY_SECONDS):
                     return
-            if clone:
-                self.clone(self.person)
-                stop.wait(REST_SECONDS)
-            else:
-                self.sees_newest()
+            self.sees_newest()
 
     def goes_on(self) -> float:
         """Waits for a push that starts after this call, and returns the seconds it took."""
@@ -182,11 +176,11 @@ class Tree:
 
 
 @contextmanager
-def pushing(trees: Sequence[Tree], *, clone: bool = False) -> Iterator[None]:
-    """Pushes commits to all trees during the block. With `clone`, a clone and a pause follow each push."""
+def pushing(trees: Sequence[Tree]) -> Iterator[None]:
+    """Pushes commits to all trees during the block."""
     stop = threading.Event()
     with ThreadPoolExecutor(len(trees)) as threads:
-        streams = [threads.submit(tree.keep_pushing, stop, clone=clone) for tree in trees]
+        streams = [threads.submit(tree.keep_pushing, stop) for tree in trees]
         try:
             yield
         finally:
