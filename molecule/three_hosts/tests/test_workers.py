@@ -19,7 +19,7 @@ from tests.lab_operator import (
     run,
 )
 from tests.load import Load
-from tests.scenario import only_long, wait_until
+from tests.scenario import only_long, only_soak, wait_until
 from tests.sequence.site import PATIENT_SECONDS, Site
 
 pytestmark = only_long
@@ -74,7 +74,12 @@ def leader_of_etcd() -> str:
 
 
 @pytest.mark.parametrize(
-    "choose", [broker_with_another_hosts_control_queue, primary_of_the_cache, leader_of_etcd]
+    "choose",
+    [
+        broker_with_another_hosts_control_queue,
+        pytest.param(primary_of_the_cache, marks=only_soak),
+        pytest.param(leader_of_etcd, marks=only_soak),
+    ],
 )
 def test_workers_outlive_a_host_and_its_tasks_become_dead_letters(choose: Callable[[], str]) -> None:
     healthy_status()
