@@ -62,9 +62,8 @@ def test_every_role_has_a_scenario_that_checks_idempotence(role: Path) -> None:
     shared = {
         **dict.fromkeys(("builder", "release"), "gunicorn"),
         **dict.fromkeys(("pgbackrest", "fencing", "restore"), "backups"),
-        **dict.fromkeys(("monitor", "exporters"), "monitors"),
+        **dict.fromkeys(("monitor", "exporters", "journal_upload"), "defaults"),
         **dict.fromkeys(("dns_failover", "garage"), "dead_host"),
-        "journal_upload": "defaults",
     }
     own = load(ROOT / "molecule" / shared.get(role.name, role.name) / "molecule.yml")
     scenario = load(ROOT / ".config/molecule/config.yml")["scenario"] | own["scenario"]
