@@ -127,6 +127,7 @@ def ansible_environment() -> dict[str, str]:
         **(lab_environment() if _is_lab_with_layout() else {}),
         "ANSIBLE_CONFIG": str(FILES / "ansible.cfg"),
         **({"ANSIBLE_VAULT_PASSWORD_FILE": str(password)} if password.is_file() else {}),
+        "PYTHONWARNINGS": "ignore:DSA is deprecated",  # Ansible's import, which its users cannot change
         **os.environ,
         "BULKHEAD_PROJECT": str(project()),
         **(_MACOS if sys.platform == "darwin" else {"LC_ALL": "C.UTF-8"}),

@@ -27,11 +27,6 @@ def _is_work(task: Any) -> bool:
     return task.action.removeprefix("ansible.builtin.") not in BOOKKEEPING
 
 
-def _has_failed(item: Any) -> bool:
-    """Some modules return a list of text under the key that has a loop's items."""
-    return isinstance(item, Mapping) and bool(item.get("failed"))
-
-
 def _reason(result: Mapping[str, Any]) -> str:
     message = str(result.get("msg") or result.get("stderr") or result.get("stdout") or "no message")
     stderr = result.get("stderr") or ""
@@ -48,6 +43,7 @@ class CallbackModule(CallbackBase):
         self.started = float(os.environ.get("BULKHEAD_BEGAN", time.time()))
         self.task = ""
         self.play = ""  # its heading, until that is printed
+        self.failed_items: dict[str, list[str]] = {}  # the reasons in the current loop, by host
 
     def _line(self, text: str) -> None:
         minutes, seconds = divmod(int(time.time() - self.started), 60)
@@ -72,24 +68,27 @@ class CallbackModule(CallbackBase):
             self._print_heading()
 
     def v2_runner_on_ok(self, result: Any) -> None:
-        if _is_work(result._task):
+        self.failed_items.pop(result.host.get_name(), None)
+        if _is_work(result.task):
             self._print_heading()
 
     def v2_playbook_on_handler_task_start(self, task: Any) -> None:
         self.task = task.get_name().strip()
 
+    def v2_runner_item_on_failed(self, result: Any) -> None:
+        self.failed_items.setdefault(result.host.get_name(), []).append(_reason(result.result))
+
     def v2_runner_on_failed(self, result: Any, ignore_errors: bool = False) -> None:
+        message = "\n".join(self.failed_items.pop(result.host.get_name(), [_reason(result.result)]))
         if ignore_errors:
             return
         self._print_heading()
-        items = [item for item in result._result.get("results", ()) if _has_failed(item)]
-        message = "\n".join(map(_reason, items or [result._result]))
-        self._display.display(f"FAILED on {result._host.get_name()}: {self.task}\n{message}", color="red")
+        self._display.display(f"FAILED on {result.host.get_name()}: {self.task}\n{message}", color="red")
 
     def v2_runner_on_unreachable(self, result: Any) -> None:
         self._print_heading()
-        message = result._result.get("msg", "")
-        self._display.display(f"CANNOT REACH {result._host.get_name()}: {message}", color="red")
+        message = result.result.get("msg", "")
+        self._display.display(f"CANNOT REACH {result.host.get_name()}: {message}", color="red")
 
     def v2_playbook_on_stats(self, stats: Any) -> None:
         hosts = sorted(stats.processed)

@@ -125,6 +125,8 @@ def checks_of(task: Any, arguments: Values, result: Values) -> list[Check]:
         return uncovered
     if action in SELF_RECORDING:
         return []
+    if "$REDACTED$" in repr(result):  # Ansible has masked a secret, so this is not what the host returned
+        return uncovered
     try:
         if action in ("command", "shell"):
             return list(_command(task, arguments, result))
@@ -158,7 +160,7 @@ class CallbackModule(CallbackBase):
 
     def v2_runner_item_on_ok(self, result: Any) -> None:
         self.pending += 1
-        checks = checks_of(result.task, result.task_fields.get("args", {}), result.result)
+        checks = checks_of(result.task, result.task.args, result.result)
         recording.add(self.play, result.host.get_name(), checks)
         self.pending -= 1
 

@@ -234,7 +234,7 @@ class Worker(WorkerProcess):
         command = ActionModuleMixin._low_level_execute_command
         ActionModuleMixin._low_level_execute_command = _needs_process
         try:
-            with self._context():
+            with TaskContext.create(task=self._task, task_vars=self._task_vars, host_name=self._host.name):
                 self._run()
             return True
         except NeedsProcessError:
@@ -243,11 +243,6 @@ class Worker(WorkerProcess):
         finally:
             sys.stdout, sys.stderr = output
             ActionModuleMixin._low_level_execute_command = command
-
-    def _context(self):
-        if hasattr(TaskContext, "create"):  # from ansible-core 2.21 on
-            return TaskContext.create(task=self._task, task_vars=self._task_vars, host_name=self._host.name)
-        return TaskContext(self._task)
 
 
 def _copy_of(task):

@@ -7,6 +7,9 @@ from clock_fake import Clock
 
 from bulkhead.node import waiting
 from bulkhead.operations.tiers.load_balancers import failover, handover
+from tests import system_calls
+
+system_calls.add_missing()
 
 
 @pytest.fixture(autouse=True)

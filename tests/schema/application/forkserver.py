@@ -56,11 +56,12 @@ def serve(address):
 
 def supervise(client, child):
     """Reports the child's exit code, or kills it when the client is killed."""
+    import ctypes
     import select
 
     hangup = select.poll()
     hangup.register(client, select.POLLRDHUP)
-    hangup.register(os.pidfd_open(child), select.POLLIN)
+    hangup.register(ctypes.CDLL(None).pidfd_open(child, 0), select.POLLIN)  # not in every build of Python
     try:
         if client.fileno() in dict(hangup.poll()):
             os.kill(child, 9)

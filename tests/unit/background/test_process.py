@@ -26,6 +26,8 @@ PATIENCE_SECONDS = 60
 # The program with shorter times.
 PROGRAM = """
 import sys
+from tests import system_calls
+system_calls.add_missing()
 from bulkhead.node.application import command
 from bulkhead.node.application import process
 from bulkhead.node import lease

@@ -19,6 +19,8 @@ certificate = certificate_of_node_clients  # a fixture
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = """
 import sys
+from tests import system_calls
+system_calls.add_missing()
 from bulkhead.node.application import command
 from bulkhead.node.application import timer
 command.POLL_SECONDS = 0.2

@@ -151,9 +151,10 @@ def test_drift_is_corrected() -> None:
     ],
 )
 def test_invalid_credentials_are_reported(emulator: Emulator, code: str, message: str) -> None:
-    emulator.errors["sts:GetCallerIdentity"] = [code]
+    emulator.errors["sts:GetCallerIdentity"] = [code] * 2  # botocore retries once with an expired token
     with pytest.raises(SettingsError, match=message):
         aws("nobody").account()
+    emulator.errors.clear()
 
 
 def test_missing_credentials_are_named(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -58,7 +58,8 @@ def accepted(text: str) -> tuple[dict[str, Any], dict[str, Any]]:
     world.common["volumes"] = (
         yaml.safe_load(VOLUMES_TEXT)["volumes"] if "media" in data["application"] else []
     )
-    world.common["application_environment"] = data["application_environment"]
+    required = {name: "1" for name, value in data["application"]["environment"].items() if value is None}
+    world.common["application_environment"] = data["application_environment"] | required
     for host in world.groups["workers"]:
         world.hosts[host]["node_memory_megabytes"] = 4096
         world.hosts[host]["celery_queues"] = shape.queues(data["application"])
@@ -130,7 +131,7 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
         PAGE_SIZE = env.int("PAGE_SIZE")
         """,
         {
-            "environment": {"PAGE_SIZE": "0"},
+            "environment": {"PAGE_SIZE": None},
             "secrets": ["DJANGO_SECRET_KEY"],
             "varying": {"ALLOWED_HOSTS": HOSTS, "SITE_URL": "https://{{ public_hosts | first }}"},
         },
@@ -181,9 +182,8 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
         SECRET_KEY = Config().secret_key
         """,
         {
-            "environment": {"SHOP_WORKERS": "0"},
+            "environment": {"SHOP_WORKERS": None, "SHOP_DATABASE_URL": None},
             "secrets": ["SECRET_KEY", "SHOP_SECRET_KEY"],
-            "aliases": {"SHOP_DATABASE_URL": "DATABASE_URL"},
             "varying": {
                 "ALLOWED_HOSTS": HOSTS,
                 "SHOP_ALLOWED_HOSTS": """["{{ public_hosts | join('", "') }}"]""",
@@ -203,8 +203,8 @@ SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
         """,
         {
             "secrets": ["SECRET_KEY"],
-            "environment": {"STAGE": "production"},
-            "varying": {"HOST": "{{ public_hosts | first }}", "ALLOWED_HOSTS": HOSTS, "CLIENT_HOSTS": HOSTS},
+            "environment": {"STAGE": "production", "CLIENT_HOSTS": None},
+            "varying": {"HOST": "{{ public_hosts | first }}", "ALLOWED_HOSTS": HOSTS},
         },
     ),
 }
@@ -453,10 +453,10 @@ def manifest(*scripts: str, **more: Any) -> str:
         ),
         (
             {
-                "package.json": manifest(engines={"node": ">=24"}),
+                "package.json": manifest(engines={"node": ">=28"}),
                 "shop/settings.py": f'{STARTED}STATICFILES_DIRS = [BASE_DIR / "node_modules"]',
             },
-            [{"directory": ".", "scripts": [], "node": "24"}],
+            [{"directory": ".", "scripts": [], "node": "28"}],
         ),
         ({"package.json": manifest("lint")}, None),
     ],

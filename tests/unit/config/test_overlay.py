@@ -3,7 +3,6 @@
 import json
 import os
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +22,7 @@ from bulkhead.operations.releases.build.placeholders import PROVIDED
 from bulkhead.operations.tiers.application.checks import judge
 from bulkhead.projects.inspection.describe import describe
 from bulkhead.projects.inspection.text import text_of
+from tests import loopback
 from tests.unit.config.test_inspection import write
 
 pytestmark = pytest.mark.real_programs
@@ -66,13 +66,11 @@ def as_release(python: Path) -> Path:
 
 @pytest.fixture(scope="session")
 def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    venv = tmp_path_factory.mktemp("django") / "venv"
-    uv = Path(sys.executable).with_name("uv")
-    subprocess.run([uv, "venv", "--quiet", "--python", sys.executable, venv], check=True)
-    requirements = Path(__file__).parents[2] / "django-requirements.txt"
-    install = [uv, "pip", "install", "--quiet", "--compile-bytecode", "--require-hashes", "-r", requirements]
-    subprocess.run([*install, "--python", venv / "bin/python"], check=True)
-    return as_release(venv / "bin/python")
+    # Debian's Python, as on a host. django-configurations does not run on 3.15.
+    directory = tmp_path_factory.mktemp("django") / "venv"
+    return as_release(
+        loopback.virtualenv(directory, "tests/django-requirements.txt", base="/usr/bin/python3")
+    )
 
 
 class Project:
@@ -96,7 +94,9 @@ class Project:
             for name, value in data["application_environment"].items()
         }
         secrets = {name: f"{KEY}-{name.lower()}" for name in application["secrets"]}
-        values = {**CLUSTER, **application["environment"], **varying}
+        own = application["environment"]
+        required = {name: "supplied" for name, value in own.items() if value is None}
+        values = {**CLUSTER, **own, **required, **varying}
         derived = derived_settings(values, secrets, application.get("aliases", {}), cache=CACHE)
         self.environment = {name: str(value) for name, value in (values | secrets | derived).items()}
         self.entry = application["wsgi"]
@@ -163,7 +163,7 @@ SECRET_KEY = env("SECRET_KEY", default="published")
 ALLOWED_HOSTS = env.list("ALLOWED_HOSTS")
 THEME = env.json("THEME", {"a": 1})
 DOMAIN = env.str("MAIL_DOMAIN", BASE_DIR.name)
-assert THEME and DOMAIN and env("SENDER") == ""
+assert THEME and DOMAIN and env("SENDER") == "supplied"
 """,
     "a conditional database": """
 if os.environ.get("STAGE", "dev") != "dev":

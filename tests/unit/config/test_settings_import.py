@@ -66,7 +66,7 @@ def test_table_warns_of_quotes_spaces_and_several_lines():
         (b'\nB="hunter2\\$"', "line 2"),
         (b"B=hunter2${HOME}", "line 1"),
         (b"A=hunter2 #1\nB=1\nC=hunter2$$", "(?s)line 1.*line 3"),
-        (b'{"A": "hunter2",\n}', "line 2"),
+        (b'{"A": "hunter2",\n"B"}', "line 2"),
         (b'{"A": ["hunter2"]}', "A"),
         (b'{"A": "hunter2", "KEY": "$KEY"}', "KEY"),
         (b"KEY: ${KEY}", "KEY"),

@@ -1,6 +1,7 @@
 """The external check, with fake responses from the public addresses."""
 
 from email.message import Message
+from types import SimpleNamespace
 
 import pytest
 from cluster_fakes import inventory
@@ -22,7 +23,9 @@ from bulkhead.operations.commands.deploy.judge import outside
 def test_each_address_needs_a_healthy_response(monkeypatch, status, server, release, problem):
     headers = Message()
     headers["X-Served-By"], headers["X-Release"] = server, release
-    monkeypatch.setattr(outside, "_ask", lambda *_: (status, headers))
+    monkeypatch.setattr(
+        outside.Connection, "fetch", lambda *_: SimpleNamespace(status=status, headers=headers)
+    )
     monkeypatch.setattr(outside, "DEADLINE_SECONDS", 0)
     problems = outside.check(inventory(application=APPLICATION), "/readyz", ["app1"], NEW, print)
     assert [line.partition(": ")[2] for line in problems] == ([problem] * 2 if problem else [])

@@ -54,3 +54,18 @@ def test_failure_shows_standard_error(tmp_path, loop):
     task = {"ansible.builtin.shell": "expr 6 '*' 7 >&2; false", **loop}
     play = {"hosts": "lb1", "connection": "local", "become": False, "gather_facts": False, "tasks": [task]}
     assert "42" in run(tmp_path, [play]).stdout.splitlines()
+
+
+def test_secret_is_masked_but_names_and_numbers_are_not(tmp_path):
+    secrets = "{{ ['1', 'hunter2hunter2'] | map('register_secret') | list }}"
+    spec = {"settings": {"type": "dict", "no_log": True}}
+    tasks = [
+        {"ansible.builtin.set_fact": {"secrets": secrets, "settings": {"host": "db.example.org"}}},
+        {"ansible.builtin.validate_argument_spec": {"argument_spec": spec}},
+        {"ansible.builtin.fail": {"msg": "db.example.org refused {{ secrets[1] }}"}},
+    ]
+    output = run(
+        tmp_path, [{"hosts": "lb1", "connection": "local", "gather_facts": False, "tasks": tasks}]
+    ).stdout
+    assert "FAILED on lb1" in output
+    assert "db.example.org refused $REDACTED$" in output

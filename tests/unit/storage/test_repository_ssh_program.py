@@ -74,6 +74,7 @@ class Node:
         text = (
             "import sys\n"
             f"sys.path.insert(0, {str(ROOT)!r})\n"
+            "from tests import system_calls; system_calls.add_missing()\n"
             "from bulkhead.node.application import repository_ssh as module\n"
             f"module.SETTINGS_FILE = {str(self.settings_file)!r}\n"
             "module.WAIT_SECONDS = 1\n"
