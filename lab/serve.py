@@ -23,9 +23,9 @@ from bulkhead.config.project_file import default_environment
 from bulkhead.errors import CancelledError, Error, FailedError
 from bulkhead.node.application.health import ANY_PAGE, host_header
 from bulkhead.operations.commands import failover
-from bulkhead.operations.commands.deploy.judge import outside
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.run import operate
+from bulkhead.operations.commands.deploy.verification import outside
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers import move
 from bulkhead.terminal.screen import clock

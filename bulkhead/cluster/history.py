@@ -151,7 +151,7 @@ def departures(operations: Sequence[Sequence[Entry]]) -> dict[str, str]:
 
 
 @dataclass(frozen=True)
-class Left:
+class LastRollout:
     """What the last deploy or rollback left behind."""
 
     operation: str
@@ -164,7 +164,7 @@ class Left:
     served: bool  # its release is on every host that could take it
     migrated: bool
     steps: str  # "step 3 of 7", the last one that started
-    going_back: bool = False  # it was rolling hosts back
+    rolling_back: bool = False  # it was rolling hosts back
     waits: bool = False  # an operator must continue it or roll it back
     application: str = ""  # if commands need --app
     keeps_release: bool = False  # it changed only the settings
@@ -178,7 +178,7 @@ class Left:
         rollback, resume = command_line("rollback", *options), command_line("deploy", "--resume", *options)
         if self.before and not any(self.before.values()):
             return command_line("deploy", *options)  # the first release: a rollback is not possible
-        if self.operation == "rollback" or self.going_back:
+        if self.operation == "rollback" or self.rolling_back:
             return rollback
         return f"{rollback}   # or continue it: {resume}"
 
@@ -192,7 +192,7 @@ def of_application(operations: Iterable[Sequence[Entry]], suffix: str) -> list[l
     ]
 
 
-def left_by(operations: Sequence[Sequence[Entry]]) -> Left | None:
+def last_rollout(operations: Sequence[Sequence[Entry]]) -> LastRollout | None:
     """The last deploy or rollback that started, or None. One with nothing to do records only its end, which
     closes any earlier one."""
     rollouts = [index for index, entries in enumerate(operations) if entries[0]["operation"] in ROLLOUTS]
@@ -206,7 +206,7 @@ def left_by(operations: Sequence[Sequence[Entry]]) -> Left | None:
     is_open = index == rollouts[-1] and last.get("result") not in CLOSED
     # A rollout that failed before its first host has nothing to roll back.
     has_switched = any(entry["event"] in ("draining", "switching") for entry in entries)
-    return Left(
+    return LastRollout(
         operation=str(first["operation"]),
         release=str(first.get("release", "")),
         by=str(first["by"]),
@@ -217,7 +217,7 @@ def left_by(operations: Sequence[Sequence[Entry]]) -> Left | None:
         served=last.get("result") in SERVED,
         migrated=any(entry["event"] == "migrated" for entry in entries) or bool(first.get("migrated")),
         steps=f"step {reached['step']} of {reached['steps']}" if reached else "its first step",
-        going_back=any(entry["event"] == "rolling back" for entry in entries),
+        rolling_back=any(entry["event"] == "rolling back" for entry in entries),
         waits=is_open and (last.get("result") in (None, *LEFT_OPEN) or has_switched),
         application=str(first.get("application", "")),
         keeps_release=bool(first.get("keeps_release")),

@@ -51,7 +51,7 @@ class Operations:
     holder: str | None  # of the environment's lock: operator, operation and start time
     last: history.Operation | None
     again: str  # the command that finishes the last operation, if it was interrupted
-    left: history.Left | None = None  # by the last deploy or rollback
+    left: history.LastRollout | None = None  # by the last deploy or rollback
     in_rollout: bool = False  # a deploy or rollback is in progress
     restore: history.Operation | None = None  # an unfinished one, even if other operations have followed it
     restore_again: str = ""

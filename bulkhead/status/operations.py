@@ -49,14 +49,14 @@ def known(judge: Judge) -> Operations | None:
     return next((node.operations for node in judge.nodes("databases") if node.operations), None)
 
 
-def open_rollout(judge: Judge) -> history.Left | None:
+def open_rollout(judge: Judge) -> history.LastRollout | None:
     """A running or interrupted deploy or rollback: it explains different releases."""
     ledger = known(judge)
     left = ledger.left if ledger else None
     return left if ledger and left and left.open and (left.waits or ledger.in_rollout) else None
 
 
-def _report_rollout(judge: Judge, left: history.Left) -> None:
+def _report_rollout(judge: Judge, left: history.LastRollout) -> None:
     judge.report(
         Code.deploy_interrupted,
         left.release,

@@ -58,9 +58,12 @@ from bulkhead.node.release.listing import listing
 from bulkhead.node.release.services import KINDS, PARTS
 
 RELEASE_ID = re.compile(r"[0-9a-f]{12}")
+# Actions that run the application's code, and those after which the environment files are outdated.
+RUN_APPLICATION = ("run", "check", "analyse", "migrate", "clean-up", "after")
+CHANGE_SETTINGS = ("receive", "configure", "settings", "prune", "finish")
 
 
-class LastingOutput:
+class BestEffortOutput:
     """An output stream that ignores write errors, so that the work completes if the reader disconnects."""
 
     def __init__(self, stream: Any) -> None:
@@ -82,15 +85,15 @@ def release_id(text: str) -> str:
 
 
 def main(arguments: list[str]) -> int:
-    sys.stdout, sys.stderr = LastingOutput(sys.stdout), LastingOutput(sys.stderr)
+    sys.stdout, sys.stderr = BestEffortOutput(sys.stdout), BestEffortOutput(sys.stderr)
     try:
-        return run_action(parsed(arguments), " ".join(arguments[:2]))
+        return run_action(parse_args(arguments), " ".join(arguments[:2]))
     except Refusal as refusal:
         print(f"release: {refusal}", file=sys.stderr)
         return refusal.code
 
 
-def parsed(arguments: list[str]) -> argparse.Namespace:
+def parse_args(arguments: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="release", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -180,40 +183,37 @@ def run_action(args: argparse.Namespace, action: str) -> int:
     if os.geteuid():
         raise Refusal("this needs root: sudo release ...")
     node = host.load()
-    if args.action == "list":
-        print(json.dumps(listing(node), indent=2, sort_keys=True))
-        return 0
-    if args.action == "lease":  # without the lock, which a step may hold for minutes
-        (rollout.renew_lease if args.change == "renew" else rollout.end_lease)()
-        return 0
-    if args.action == "verify":
-        from bulkhead.node.release.verify import verify  # as in change()
-
-        verify(node)
-        return 0
-    if args.action == "logins":
-        from bulkhead.node.release.logins import require_current  # as in change()
-
-        require_current(node, args.user, args.wait)
-        return 0
-    if args.action in ("run", "check", "analyse", "migrate", "clean-up", "after"):
+    if args.action in RUN_APPLICATION:
         from bulkhead.node.release.slices import enter  # as in change()
 
         enter(node)
-    if args.action == "run":
-        return run(node, args.command[args.command[:1] == ["--"] :], args.release)
-    if args.action in ("analyse", "migrate", "gate", "clean-up"):  # the database has the lock for these
-        on_schema(node, args)
-        return 0
-    with host.locked(action):
-        settings.install(node)
-        change(node, args)
-        if args.action in ("receive", "configure", "settings", "prune", "finish"):
-            settings.install(node)
+    match args.action:
+        case "list":
+            print(json.dumps(listing(node), indent=2, sort_keys=True))
+        case "lease":  # without the lock, which a step may hold for minutes
+            (rollout.renew_lease if args.change == "renew" else rollout.end_lease)()
+        case "verify":
+            from bulkhead.node.release.verify import verify  # as in change()
+
+            verify(node)
+        case "logins":
+            from bulkhead.node.release.logins import require_current  # as in change()
+
+            require_current(node, args.user, args.wait)
+        case "run":
+            return run(node, args.command[args.command[:1] == ["--"] :], args.release)
+        case "analyse" | "migrate" | "gate" | "clean-up":  # the database has the lock for these
+            run_schema_action(node, args)
+        case _:
+            with host.locked(action):
+                settings.install(node)
+                change(node, args)
+                if args.action in CHANGE_SETTINGS:
+                    settings.install(node)
     return 0
 
 
-def on_schema(node: host.ApplicationHost, args: argparse.Namespace) -> None:
+def run_schema_action(node: host.ApplicationHost, args: argparse.Namespace) -> None:
     from bulkhead.node.release import schema  # as in change()
 
     match args.action:

@@ -70,7 +70,7 @@ def flip(node: ApplicationHost, release: str, parts: Collection[str] = PARTS) ->
 
 def stop_old(node: ApplicationHost, release: str, parts: Collection[str] = PARTS) -> None:
     """Stops the old release, once it has finished its work."""
-    _renew(node, _outdated(node, _require(node, release), parts), release)
+    _restart_gracefully(node, _outdated(node, _require(node, release), parts), release)
     if POOLS in parts:
         _ensure_serving(node, release)
     _stop_others(node, release, parts)
@@ -240,8 +240,8 @@ def _generations(node: ApplicationHost, record: Rollout, parts: Collection[str])
     return {services[unit]: invocation == record.invocations.get(unit) for unit, invocation in now.items()}
 
 
-def _renew(node: ApplicationHost, services: Sequence[Service], release: str) -> None:
-    """Restarts them with the release's settings of now. The second instance takes the requests meanwhile."""
+def _restart_gracefully(node: ApplicationHost, services: Sequence[Service], release: str) -> None:
+    """Restarts them with the release's current settings. The second instance takes the requests meanwhile."""
     if _pools(services) and instances.serving(node) == release:
         second = instances.link_next(node, release)
         instances.restart(node.pools, second)
@@ -296,7 +296,7 @@ def _return_to(node: ApplicationHost, record: Rollout, release: str, parts: Coll
 
 def _restore_settings(node: ApplicationHost, record: Rollout, part: str) -> None:
     if restarted := _restarted(node, record, [part]):
-        _renew(node, restarted, record.release)
+        _restart_gracefully(node, restarted, record.release)
         rollout.note_invocations(node, instances.invocations(node, restarted, record.release))
 
 

@@ -159,8 +159,8 @@ def test_deploy_of_another_application_does_not_close_an_interrupted_one():
     began = {"operation": "deploy", "event": "began", "by": "me", "at": "now"}
     interrupted = [began | {"application": "blog", "suffix": "-blog"}]
     operations = [interrupted, [began, began | {"event": "ended", "result": "done"}]]
-    assert not history.left_by(history.of_application(operations, "")).open
-    left = history.left_by(history.of_application(operations, "-blog"))
+    assert not history.last_rollout(history.of_application(operations, "")).open
+    left = history.last_rollout(history.of_application(operations, "-blog"))
     assert left.open
     assert left.again().startswith("bulkhead rollback --app blog")
 

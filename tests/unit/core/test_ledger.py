@@ -203,13 +203,13 @@ def test_interrupted_deploy_shows_its_progress() -> None:
     start = {**BEGAN, "operation": "deploy", "release": "abc", "step": 0, "steps": 7}
     entries = [start, {**start, "event": "drained", "host": "app1", "release": None, "step": 3}]
     assert history.operation(entries, running=False).reached == "step 3 of 7"
-    assert (left := history.left_by([entries]))
+    assert (left := history.last_rollout([entries]))
     assert left.again() == "bulkhead rollback   # or continue it: bulkhead deploy --resume"
 
 
 def test_first_deploy_offers_no_rollback() -> None:
     first = {**BEGAN, "operation": "deploy", "release": "abc", "before": {"app1": None}}
-    assert (left := history.left_by([[first, {**first, "event": "rolling back"}]]))
+    assert (left := history.last_rollout([[first, {**first, "event": "rolling back"}]]))
     assert left.again() == "bulkhead deploy"
 
 

@@ -101,7 +101,7 @@ class SimulatedHost:
     def run(self, *lines: str) -> None:
         for line in lines:
             settings.install(self.node)
-            commands.change(self.node, commands.parsed(line.split()))
+            commands.change(self.node, commands.parse_args(line.split()))
 
     def reboot(self) -> None:
         self.running.clear()

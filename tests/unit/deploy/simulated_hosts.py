@@ -22,7 +22,7 @@ from bulkhead.cluster.archive import interpreter
 from bulkhead.cluster.connections import Result
 from bulkhead.errors import Error, UnreachableError
 from bulkhead.node.application.service_environment import digests
-from bulkhead.node.release.commands import parsed
+from bulkhead.node.release.commands import parse_args
 from bulkhead.node.schema.plan import LIVE, PAUSE, READY, SchemaPlan
 from bulkhead.operations.commands.deploy import certificates, examine, migrate, run, settings, target
 from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -39,7 +39,7 @@ STEPS = ("start", "flip", "stop-old", "finish", "revert")
 
 @cache
 def _parsed(command: str) -> argparse.Namespace:
-    return parsed(shlex.split(command)[len(interpreter()) + 1 :])
+    return parse_args(shlex.split(command)[len(interpreter()) + 1 :])
 
 
 class Killed(BaseException):
@@ -187,7 +187,7 @@ class Host:
             self.finish(self.rollout["release"])
 
 
-class Judge:
+class Verifier:
     """Finds what the test has put into `Cluster.worse`, `broken` and `failing`."""
 
     def __init__(self, hosts: Cluster, release: str) -> None:
@@ -286,7 +286,7 @@ class Cluster:
             (drain, "ask_balancers", ask_balancers),
             (drain, "UP_SECONDS", 0),
             (drain, "SHARED_SECONDS", 0),
-            (run, "Judge", lambda *arguments, **_: Judge(self, arguments[4].target.id)),
+            (run, "Verifier", lambda *arguments, **_: Verifier(self, arguments[4].target.id)),
             (run, "wait_counted", lambda _: None),
             (settings, "_require", lambda *_: None),  # slow, and test_deploy_plan.py covers it
             (certificates, "renew", lambda *_: True),
@@ -361,7 +361,7 @@ class Cluster:
 
     def status_hint(self) -> str:
         """What `status` advises, if it reports the last deploy."""
-        left = history.left_by(history.past_operations(self.inventory, self))  # type: ignore[arg-type]  # a fake
+        left = history.last_rollout(history.past_operations(self.inventory, self))  # type: ignore[arg-type]  # a fake
         return left.again(*(f"--skip {name}" for name in self.dead)) if left and left.waits else ""
 
     # --- what the controller calls ---

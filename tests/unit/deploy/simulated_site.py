@@ -1,4 +1,4 @@
-"""A site with users and tasks on a simulated clock, behind the SSH commands that a deploy's judge runs."""
+"""A site with users and tasks on a simulated clock, behind the SSH commands that a deploy's verifier runs."""
 
 import json
 import shlex
@@ -14,8 +14,8 @@ from bulkhead.cluster.connections import Result
 from bulkhead.cluster.traffic import unix_now
 from bulkhead.errors import Error, UnreachableError
 from bulkhead.node.load_balancers.browser import Page
-from bulkhead.operations.commands.deploy.judge import background, judge, outside, visit
 from bulkhead.operations.commands.deploy.settings import settings_of
+from bulkhead.operations.commands.deploy.verification import background, outside, verifier, visit
 from bulkhead.operations.tiers.application.hosts import AppNode, Target
 
 OLD, NEW = "ba9876543210", "0123456789ab"
@@ -53,8 +53,8 @@ class Site:
         patch.setattr(time, "monotonic", lambda: self.now)
         patch.setattr(time, "sleep", self.sleep)
         patch.setattr(background, "Thread", lambda target, **_: SimpleNamespace(start=target))
-        patch.setattr(judge, "REPORT_SECONDS", 3600)
-        patch.setattr(judge, "ask_balancers", lambda *_: (self.statistics(), {}))
+        patch.setattr(verifier, "REPORT_SECONDS", 3600)
+        patch.setattr(verifier, "ask_balancers", lambda *_: (self.statistics(), {}))
         patch.setattr(outside, "get", lambda *_: outside.Page(200, ""))
         patch.setattr(visit.Browser, "open", lambda _, url: Page(url, *self.page(self.releases["app1"])))
 
@@ -141,8 +141,8 @@ class Site:
             for port, path in order["asks"]
         ]
 
-    def judge(self, operation="deploy", target=NEW, **options):
-        """Returns the judge of a command that started a minute after the users, and built for 10 s."""
+    def verifier(self, operation="deploy", target=NEW, **options):
+        """Returns the verifier of a command that started a minute after the users, and built for 10 s."""
         self.sleep(60)
         since = unix_now()
         self.sleep(10)
@@ -152,7 +152,7 @@ class Site:
             target=Target(target, ""),
             nodes=nodes,
             before=dict(self.releases),
-            held=frozenset(),
+            drained=frozenset(),
             is_first=not any(self.releases.values()),
         )
         settings = settings_of(self.inventory, options)
@@ -160,33 +160,33 @@ class Site:
             settings = replace(settings, bake_seconds=0)
         self.plan, self.settings = plan, settings
         application = self.inventory.checked_application()
-        return judge.Judge(self.inventory, self, self, application, plan, settings, since=since)
+        return verifier.Verifier(self.inventory, self, self, application, plan, settings, since=since)
 
-    def roll_out(self, judge, batches=None):
+    def roll_out(self, verifier, batches=None):
         """Returns the reasons for a rollback, and stores the last check's result in `still_failing`."""
         hosts, target = list(self.releases), self.plan.target.id
         batches = batches or [batch for batch in (hosts[:1], hosts[1:]) if batch]
-        with judge.following(self.output.append, print, self.stopping):
+        with verifier.following(self.output.append, print, self.stopping):
             self.sleep(5)
             self.worker_release = target
-            judge.workers_switched(hosts)
+            verifier.workers_switched(hosts)
             started, self.switched, reasons = self.now, [], []
             for batch in batches:
                 self.releases |= dict.fromkeys(batch, target)
                 self.switched += batch
-                judge.switched(batch, unix_now())
+                verifier.switched(batch, unix_now())
                 if self.settings.bake_seconds and (
-                    failures := judge.verdict(batch, is_last=batch is batches[-1])
+                    failures := verifier.verdict(batch, is_last=batch is batches[-1])
                 ):
                     reasons = list(failures.values())
                     break
             self.watched = self.now - started
-            if (reasons := reasons or judge.verify(hosts)) and self.plan.operation == "deploy":
-                judge.stop_steering()
+            if (reasons := reasons or verifier.verify(hosts)) and self.plan.operation == "deploy":
+                verifier.stop_steering()
                 self.releases, self.worker_release = dict(self.plan.before), OLD
-                judge.switched_back(hosts)
-            self.still_failing = judge.still_failing()
+                verifier.switched_back(hosts)
+            self.still_failing = verifier.still_failing()
         return reasons
 
     def deploy(self, **options):
-        return self.roll_out(self.judge(**options))
+        return self.roll_out(self.verifier(**options))

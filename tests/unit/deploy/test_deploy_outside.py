@@ -7,7 +7,7 @@ import pytest
 from cluster_fakes import inventory
 from simulated_site import APPLICATION, NEW, OLD
 
-from bulkhead.operations.commands.deploy.judge import outside
+from bulkhead.operations.commands.deploy.verification import outside
 
 
 @pytest.mark.parametrize(

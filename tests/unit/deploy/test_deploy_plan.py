@@ -10,9 +10,9 @@ from rollout_fakes import APPLICATION, NEW, OLD, POOLS, QUEUE, TARGET, balancers
 
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.commands.deploy import plan_text
-from bulkhead.operations.commands.deploy.judge.verdict import Bounds
 from bulkhead.operations.commands.deploy.plan import DEPLOY, make_plan, sizes
 from bulkhead.operations.commands.deploy.settings import settings_of
+from bulkhead.operations.commands.deploy.verification.verdict import Bounds
 from bulkhead.operations.tiers.app_servers import pools as app_servers_pools
 from bulkhead.operations.tiers.application.cluster import DeployCluster
 from bulkhead.operations.tiers.application.facts import DeployFacts, node_of, require_hosts, require_sound
@@ -61,7 +61,7 @@ def test_plan_shows_steps_deadlines_and_failure_policy() -> None:
         batches="1",
         migrate=["migrate"],
         after=["warm"],
-        held=["app1"],
+        drained=["app1"],
         lost={"app9": "late"},
     )
     shown = "\n".join(plan_text.lines(planned, settings_of(inventory(), {}), POOLS, {"default": 80}))

@@ -41,12 +41,12 @@ def test_newest_releases_are_kept_and_removals_are_reported(tmp_path: Path) -> N
     for day in range(1, 6):
         (folder / f"2026110{day}T000000Z-deploy-{NEW}.svg").write_text("<svg/>")
     output: list[str] = []
-    prune.here(tmp_path, [NEW, OLD], 3, output.append)
+    prune.local_store(tmp_path, [NEW, OLD], 3, output.append)
     assert kept(tmp_path) == sorted([D, OLD, NEW])
     assert sorted(tmp_path.glob("*.json")) == sorted(tmp_path / f"{name}.json" for name in (D, OLD, NEW))
     assert sorted(name.name[:8] for name in folder.iterdir()) == ["20261103", "20261104", "20261105"]
     assert output == [f"Removed from {tmp_path}: releases {C}, {B}, {A} and 2 old timelines"]
-    prune.here(tmp_path, [NEW, OLD], 3, output.append)
+    prune.local_store(tmp_path, [NEW, OLD], 3, output.append)
     assert len(output) == 1
 
 
@@ -56,7 +56,7 @@ def test_releases_in_use_by_any_environment_are_kept(tmp_path: Path) -> None:
     record_deploy(tmp_path, "staging", B, {"app1": A, "app2": None})
     with (tmp_path / "operations.jsonl").open("a") as lines:
         lines.write('{"event": "began", "operat')  # the disk was full
-    prune.here(tmp_path, [NEW, OLD], 2, lambda _line: None)
+    prune.local_store(tmp_path, [NEW, OLD], 2, lambda _line: None)
     assert kept(tmp_path) == sorted([A, B, OLD, NEW])
 
 
@@ -73,5 +73,5 @@ def test_failed_prune_of_the_store_is_reported(tmp_path: Path, monkeypatch: pyte
 
     monkeypatch.setattr(Path, "unlink", fail)
     output: list[str] = []
-    prune.here(tmp_path, [], 2, output.append)
+    prune.local_store(tmp_path, [], 2, output.append)
     assert output == [f"Could not remove old releases from {tmp_path}: not yours"]

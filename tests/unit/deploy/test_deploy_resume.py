@@ -3,7 +3,7 @@
 import pytest
 from rollout_fakes import NEW, OLD
 
-from bulkhead.cluster.history import left_by
+from bulkhead.cluster.history import last_rollout
 from bulkhead.errors import RefusedError
 from bulkhead.operations.commands.deploy import resume
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK
@@ -79,15 +79,15 @@ def test_rollback_without_a_safe_target_is_refused(operations):
     ],
 )
 def test_deploy_inherits_the_rollback_target_of_an_unfinished_one(last, release, target):
-    assert (resume.inherited(left_by([last]), DEPLOY, release) or {}).get("app1") == target
+    assert (resume.rollback_targets(last_rollout([last]), DEPLOY, release) or {}).get("app1") == target
 
 
 def test_after_command_is_owed_until_it_has_finished():
-    warm, killed = ["warm"], left_by([entries(NEW, OLD, None)])
-    assert resume.last_command(killed, NEW, warm) == (warm, True)
-    assert resume.last_command(killed, FIX, warm) == (warm, False)
-    finished = left_by([entries(NEW, OLD, None, DEPLOY, {"event": "finished"})])
-    assert resume.last_command(finished, NEW, warm) == ((), False)
+    warm, killed = ["warm"], last_rollout([entries(NEW, OLD, None)])
+    assert resume.after_command(killed, NEW, warm) == (warm, True)
+    assert resume.after_command(killed, FIX, warm) == (warm, False)
+    finished = last_rollout([entries(NEW, OLD, None, DEPLOY, {"event": "finished"})])
+    assert resume.after_command(finished, NEW, warm) == ((), False)
 
 
 def test_migrations_count_since_a_release_was_live():
@@ -98,4 +98,4 @@ def test_migrations_count_since_a_release_was_live():
         entries(NEW, OLD, "done", DEPLOY, migrated("a")),
         entries(FIX, NEW, "done", DEPLOY, migrated("b")),
     ]
-    assert [len(resume.ran_since(operations, release)) for release in (OLD, NEW, None)] == [2, 1, 0]
+    assert [len(resume.migrations_since(operations, release)) for release in (OLD, NEW, None)] == [2, 1, 0]

@@ -80,7 +80,7 @@ def checked(python, root, settings, files=None, **parts):
     application = Application.model_validate(SHOP | {"frontends": [{}], "build": [COLLECT]} | parts)
     source = [SourceFile(path, "f", text.encode()) for path, text in files.items()]
     lines = []
-    early_check.judge(application, source, "app1", early_check.all_problems(load), lines.append)
+    early_check.enforce(application, source, "app1", early_check.all_problems(load), lines.append)
     return lines
 
 

@@ -28,7 +28,7 @@ from bulkhead.node.release import (
 from bulkhead.node.release import (
     systemd as manager,
 )
-from bulkhead.node.release.commands import LastingOutput
+from bulkhead.node.release.commands import BestEffortOutput
 from bulkhead.node.release.journal import without_frames, without_repeats
 from bulkhead.node.waiting import poll_until
 
@@ -321,7 +321,7 @@ def test_broken_pipe_is_ignored() -> None:
 
         flush = write
 
-    stream = LastingOutput(Gone())
+    stream = BestEffortOutput(Gone())
     print("ready", file=stream)
 
 
@@ -355,7 +355,7 @@ def test_migration_survives_a_lost_controller(
     reading, writing = os.pipe()
     os.close(reading)
     with open(writing, "w") as gone:
-        monkeypatch.setattr(sys, "stdout", LastingOutput(gone))
+        monkeypatch.setattr(sys, "stdout", BestEffortOutput(gone))
         migrating.migrate = [
             sys.executable,
             "-c",
@@ -425,7 +425,7 @@ def test_command_reaches_the_application_with_its_options(monkeypatch, action, o
         action,
         lambda *arguments: commands_run.extend(a for a in arguments if isinstance(a, list)) or 0,
     )
-    assert commands.run_action(commands.parsed([action, *operands, "python", "-V"]), action) == 0
+    assert commands.run_action(commands.parse_args([action, *operands, "python", "-V"]), action) == 0
     assert commands_run == [["python", "-V"]]
 
 

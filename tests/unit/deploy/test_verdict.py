@@ -5,7 +5,7 @@ import random
 import pytest
 
 from bulkhead.cluster.traffic import Request
-from bulkhead.operations.commands.deploy.judge.verdict import Bounds, judge, tail
+from bulkhead.operations.commands.deploy.verification.verdict import Bounds, compare, tail
 
 BOUNDS = Bounds(error_share=0.02, latency_factor=3.0, least_requests=50)
 
@@ -31,7 +31,7 @@ REST = requests(500, errors=1, server="app2")
 
 
 def test_equal_performance_is_good() -> None:
-    verdict = judge(requests(200), REST, BOUNDS)
+    verdict = compare(requests(200), REST, BOUNDS)
     assert verdict.kind == "good"
     assert "0 of 200 requests failed" in verdict.summary
     assert "baseline: 1 of 500 requests failed (0.2%)" in verdict.summary
@@ -39,54 +39,54 @@ def test_equal_performance_is_good() -> None:
 
 @pytest.mark.parametrize(("count", "errors"), [(200, 40), (50, 10), (2000, 100)])
 def test_error_rate_above_the_limit_is_worse(count: int, errors: int) -> None:
-    verdict = judge(requests(count, errors), REST, BOUNDS)
+    verdict = compare(requests(count, errors), REST, BOUNDS)
     assert verdict.kind == "worse"
     assert f"{errors} of {count} requests failed" in verdict.summary
 
 
 def test_many_errors_are_worse_even_in_a_small_sample() -> None:
-    assert judge(requests(8, 8), REST, BOUNDS).kind == "worse"
-    assert judge(requests(12, 4), [], BOUNDS).kind == "worse"
+    assert compare(requests(8, 8), REST, BOUNDS).kind == "worse"
+    assert compare(requests(12, 4), [], BOUNDS).kind == "worse"
 
 
 @pytest.mark.parametrize("errors", [0, 1, 2])
 def test_small_sample_is_inconclusive(errors: int) -> None:
-    verdict = judge(requests(30, errors), REST, BOUNDS)
+    verdict = compare(requests(30, errors), REST, BOUNDS)
     assert verdict.kind == "inconclusive"
     assert f"needs 50 requests; {errors} of 30 requests" in verdict.summary
 
 
 def test_no_traffic_is_inconclusive() -> None:
-    assert judge([], [], BOUNDS).kind == "inconclusive"
-    assert judge([], REST, BOUNDS).kind == "inconclusive"
+    assert compare([], [], BOUNDS).kind == "inconclusive"
+    assert compare([], REST, BOUNDS).kind == "inconclusive"
 
 
 def test_errors_shared_with_the_baseline_are_inconclusive() -> None:
-    assert judge(requests(200, 40), requests(200, 40), BOUNDS).kind == "inconclusive"
+    assert compare(requests(200, 40), requests(200, 40), BOUNDS).kind == "inconclusive"
 
 
 def test_insignificant_excess_of_errors_is_inconclusive() -> None:
-    assert judge(requests(60, 2), REST, BOUNDS).kind == "inconclusive"
+    assert compare(requests(60, 2), REST, BOUNDS).kind == "inconclusive"
 
 
 def test_retried_requests_count_as_errors() -> None:
-    verdict = judge(requests(200), REST, BOUNDS, retried=20)
+    verdict = compare(requests(200), REST, BOUNDS, retried=20)
     assert verdict.kind == "worse"
     assert "20 of 220 requests failed (9.1%), 20 of them retried on another server" in verdict.summary
 
 
 def test_aborted_responses_are_errors_whatever_their_status() -> None:
     lost = [Request(float(n), "lb1", "web", "app1", 200, 5.0, lost=n < 20) for n in range(100)]
-    assert judge(lost, REST, BOUNDS).kind == "worse"
+    assert compare(lost, REST, BOUNDS).kind == "worse"
 
 
 def test_tcp_connections_are_not_errors() -> None:
     new = [Request(float(n), "lb1", "ssh", "app1", -1, 5.0, lost=False) for n in range(100)]
-    assert judge(new, new, BOUNDS).kind == "good"
+    assert compare(new, new, BOUNDS).kind == "good"
 
 
 def test_a_median_beyond_the_factor_is_worse() -> None:
-    verdict = judge(requests(200, ms=160.0), REST, BOUNDS)
+    verdict = compare(requests(200, ms=160.0), REST, BOUNDS)
     assert verdict.kind == "worse"
     assert "median 160 ms; baseline: 40 ms" in verdict.summary
 
@@ -96,7 +96,7 @@ def test_slow_p99_is_worse_even_with_a_normal_median() -> None:
         Request(request.at, "lb1", "web", "app1", 200, 900.0 if number % 20 == 0 else 40.0, lost=False)
         for number, request in enumerate(requests(400))
     ]
-    verdict = judge(new, REST, BOUNDS)
+    verdict = compare(new, REST, BOUNDS)
     assert verdict.kind == "worse"
     assert "p99 900 ms" in verdict.summary
 
@@ -106,18 +106,18 @@ def test_slow_first_requests_are_a_warm_up() -> None:
         Request(request.at, "lb1", "web", "app1", 200, 900.0 if number < 40 else 40.0, lost=False)
         for number, request in enumerate(requests(400))
     ]
-    assert judge(new, REST, BOUNDS).kind == "good"
+    assert compare(new, REST, BOUNDS).kind == "good"
 
 
 def test_small_latency_difference_is_noise() -> None:
-    assert judge(requests(200, ms=20.0), requests(200, ms=2.0), BOUNDS).kind == "good"
+    assert compare(requests(200, ms=20.0), requests(200, ms=2.0), BOUNDS).kind == "good"
 
 
 def test_errors_decide_without_a_baseline() -> None:
-    verdict = judge(requests(200, ms=5000.0), [], BOUNDS)
+    verdict = compare(requests(200, ms=5000.0), [], BOUNDS)
     assert verdict.kind == "good"
     assert "no baseline for latency" in verdict.summary
-    assert judge(requests(200, 40), [], BOUNDS).kind == "worse"
+    assert compare(requests(200, 40), [], BOUNDS).kind == "worse"
 
 
 def test_false_positives_are_rare() -> None:
@@ -130,7 +130,7 @@ def test_false_positives_are_rare() -> None:
             for n in range(count)
         ]
 
-    worse = sum(judge(sample(300), sample(300), BOUNDS).kind == "worse" for _ in range(300))
+    worse = sum(compare(sample(300), sample(300), BOUNDS).kind == "worse" for _ in range(300))
     assert worse <= 6
 
 

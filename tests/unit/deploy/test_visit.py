@@ -8,7 +8,7 @@ import pytest
 from bulkhead.config.description.checks import Checks
 from bulkhead.node.http_client import Connection
 from bulkhead.node.load_balancers.browser import Browser
-from bulkhead.operations.commands.deploy.judge import visit as subject
+from bulkhead.operations.commands.deploy.verification import visit as subject
 
 
 @pytest.fixture

@@ -51,7 +51,7 @@ def test_waves_switch_each_outdated_part_once_and_in_order(
         for number, (release, parts, _) in enumerate(states)
     }
     drained = [name for name, (*_, is_drained) in zip(hosts, states, strict=True) if is_drained]
-    plan = make_plan(operation, TARGET, hosts, batches=spec, at_once=at_once, held=drained)
+    plan = make_plan(operation, TARGET, hosts, batches=spec, at_once=at_once, drained=drained)
     flips = [(batch.part, host) for wave in plan.waves for batch in wave for host in batch.hosts]
 
     parts = {name: parts.split() for name, (_, parts, _) in zip(hosts, states, strict=True)}

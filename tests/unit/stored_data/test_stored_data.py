@@ -38,14 +38,14 @@ def test_ledger_lists_each_operation_with_its_result(directory):
 
 @both_formats
 def test_killed_deploy_can_be_resumed_or_rolled_back(directory):
-    left = history.left_by(ledger(directory))
+    left = history.last_rollout(ledger(directory))
     assert (left.migrated, left.options) == (True, {"bake": 0})
     assert resume.to_resume(left).release == NEW
     assert resume.release_before(ledger(directory), []) == OLD
 
 
 def test_each_application_has_its_own_last_deploy():
-    left = history.left_by(ledger(FORMAT_2, "-blog"))
+    left = history.last_rollout(ledger(FORMAT_2, "-blog"))
     assert (left.release, left.served, left.open) == (NEW, True, False)
 
 

@@ -42,7 +42,7 @@ def operate(operation: Operation, connections: Connections, *, accept_loss: bool
 
 def _live_host(inventory: Inventory, connections: Connections, application: Application) -> AppNode:
     """A host that runs the live release. Refuses while another release may run."""
-    last = history.left_by(history.past_operations(inventory, connections))
+    last = history.last_rollout(history.past_operations(inventory, connections))
     if last and last.waits:
         raise RefusedError(
             f"The {last.operation} of {last.release} is unfinished.", hint=f"Finish it first: {last.again()}"

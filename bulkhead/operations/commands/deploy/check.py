@@ -7,7 +7,7 @@ from typing import Any
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, RefusedError
-from bulkhead.operations.commands.deploy import environment, schema_text
+from bulkhead.operations.commands.deploy import environment, plan_text
 from bulkhead.operations.commands.deploy.early_check import EarlyCheck
 from bulkhead.operations.releases.build.run import find_or_build
 from bulkhead.operations.skeleton.operation import Operation
@@ -45,14 +45,14 @@ def operate(
     checks.judge(application.checks, host.name, report["problems"], say)
     if pending := report.get("migrations"):
         say(f"  A deploy applies {plural(len(pending), 'migration')}: {listed(pending)}")
-        for line in schema_text.way(schema):
+        for line in plan_text.schema_impact(schema):
             say(line)
     if try_services:
-        _judge_trials(host.name, report, say)
+        _report_trials(host.name, report, say)
     say(f"The settings do not block a deploy of {release.id}. Nothing was deployed.")
 
 
-def _judge_trials(host: str, report: Mapping[str, Any], say: Callable[[str], None]) -> None:
+def _report_trials(host: str, report: Mapping[str, Any], say: Callable[[str], None]) -> None:
     if "trials" not in report:
         raise RefusedError("No service was tried: the settings do not load.", hint="Fix the cause above.")
     failures = []

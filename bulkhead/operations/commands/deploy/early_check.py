@@ -53,7 +53,7 @@ class EarlyCheck:
         if error := cluster({}).send([self.host], self.say)[self.host]:
             raise error
         problems = all_problems(lambda values: cluster(values).load_settings(self.host, draft.id)["problems"])
-        judge(application, files, self.host, problems, self.say)
+        enforce(application, files, self.host, problems, self.say)
 
     def updated(self, nodes: Mapping[str, AppNode]) -> dict[str, AppNode]:
         """The draft replaces any build with its ID that the host had."""
@@ -93,7 +93,7 @@ def all_problems(load: Callable[[Mapping[str, str]], Sequence[Problem]]) -> list
     ]
 
 
-def judge(
+def enforce(
     application: Application, files: Sequence[SourceFile], host: str, problems: Sequence[Problem], say: Say
 ) -> None:
     """Is silent without errors, because the check of the full release reports the warnings."""

@@ -8,11 +8,11 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import FATAL, Error, FailedError, HostError, RefusedError, UnreachableError
 from bulkhead.node.schema.plan import BUSY, PAUSE, READY, UNFIT, UNKNOWN, SchemaPlan
 from bulkhead.node.waiting import poll_until
-from bulkhead.operations.commands.deploy import schema_text
-from bulkhead.operations.commands.deploy.judge.background import in_background
+from bulkhead.operations.commands.deploy import plan_text, resume
 from bulkhead.operations.commands.deploy.plan import DEPLOY, DeployPlan
 from bulkhead.operations.commands.deploy.prepare import Preparation
 from bulkhead.operations.commands.deploy.request import DeployRequest
+from bulkhead.operations.commands.deploy.verification.background import in_background
 from bulkhead.operations.tiers.application.cluster import DeployCluster
 
 Say = Callable[[str], None]
@@ -20,17 +20,17 @@ Say = Callable[[str], None]
 POLL_SECONDS = 3
 
 
-def examined(prepared: Preparation, say: Say) -> Preparation:
-    """Returns it with the final plan. Raises RefusedError if the release cannot serve."""
+def final_plan(prepared: Preparation, say: Say) -> DeployPlan:
+    """Returns the plan with the analysis of the schema. Raises RefusedError if the release cannot serve."""
     plan, cluster = prepared.plan, prepared.cluster
     servers = [host for host in (plan.migrate_on, *plan.hosts) if plan.nodes[host].has_pools]
     checker = servers[:1] if plan.hosts and plan.operation == DEPLOY else []
     try:
-        plan = _staged(prepared, {plan.migrate_on, *checker}, say)
-        analysis = in_background(_analysis, plan, cluster, say)
+        plan = _send_release(prepared, {plan.migrate_on, *checker}, say)
+        analysis = in_background(_analyse_schema, plan, cluster, say)
         for host in checker:  # first, because it explains settings that do not load
             cluster.check(host, plan.target.id, say)
-        plan = _with_fit_fallback(plan.with_schema(analysis.result()), cluster)
+        plan = _with_compatible_fallback(plan.with_schema(analysis.result()), cluster)
     except UnreachableError as error:
         skip = ",".join([*prepared.skipped, error.host])
         raise FailedError(
@@ -38,10 +38,10 @@ def examined(prepared: Preparation, say: Say) -> Preparation:
             hint=f"Restore it, or run: {plan.command_line(plan.name, '--skip', skip)}",
         ) from None
     _require_possible(plan, prepared)
-    return replace(prepared, plan=plan)
+    return plan
 
 
-def _staged(prepared: Preparation, needed: set[str], say: Say) -> DeployPlan:
+def _send_release(prepared: Preparation, needed: set[str], say: Say) -> DeployPlan:
     """The other hosts get the release now if no question follows. The rollout reports their failures."""
     plan, request = prepared.plan, prepared.request
     hosts = [host for host in plan.to_stage if host in needed or (request.yes and not request.dry_run)]
@@ -57,7 +57,7 @@ def _staged(prepared: Preparation, needed: set[str], say: Say) -> DeployPlan:
     )
 
 
-def _analysis(plan: DeployPlan, cluster: DeployCluster, say: Say) -> SchemaPlan:
+def _analyse_schema(plan: DeployPlan, cluster: DeployCluster, say: Say) -> SchemaPlan:
     is_paused = any(node.is_paused for node in plan.nodes.values())
     if not (plan.migrate or is_paused or set(plan.running) - {plan.target.id}):
         return SchemaPlan(READY)
@@ -72,7 +72,7 @@ def _analysis(plan: DeployPlan, cluster: DeployCluster, say: Say) -> SchemaPlan:
     except (*FATAL, UnreachableError):
         raise
     except HostError as error:
-        if plan.operation == DEPLOY or plan.ran or is_paused:
+        if plan.operation == DEPLOY or plan.later_migrations or is_paused:
             raise
         return SchemaPlan(UNKNOWN, [error.reason])  # this must not block a rollback across no migration
     if schema.way == BUSY:
@@ -86,7 +86,7 @@ def _analysis(plan: DeployPlan, cluster: DeployCluster, say: Say) -> SchemaPlan:
     return schema
 
 
-def _with_fit_fallback(plan: DeployPlan, cluster: DeployCluster) -> DeployPlan:
+def _with_compatible_fallback(plan: DeployPlan, cluster: DeployCluster) -> DeployPlan:
     """Hosts return to their release before an unfinished deploy only if that still fits the schema."""
     if not (plan.switched_earlier and plan.previous) or plan.pauses or plan.schema.way == UNKNOWN:
         return plan
@@ -102,11 +102,11 @@ def _require_possible(plan: DeployPlan, prepared: Preparation) -> None:
     if plan.schema.way == UNFIT:
         unfit = f"Release {plan.target.id} does not fit the database's schema:"
         hint = "Deploy a release that fits."
-        if prepared.restore_point:
-            restore = plan.command_line("db.restore", "--to", prepared.restore_point)
+        if restore_point := resume.restore_point(prepared.state.operations, plan.target.id):
+            restore = plan.command_line("db.restore", "--to", restore_point)
             hint += f" Or first discard every write since the migration: {restore}"
-        raise RefusedError("\n".join([unfit, *schema_text.indented(plan.schema.reasons)]), hint=hint)
-    if plan.pauses and (silent := list(prepared.facts.silent)):
+        raise RefusedError("\n".join([unfit, *plan_text.indented(plan.schema.reasons)]), hint=hint)
+    if plan.pauses and (silent := list(prepared.state.facts.silent)):
         skip = ",".join([*prepared.skipped, *silent])
         raise RefusedError(
             f"The migration needs a pause, but {listed(silent)} cannot be told to hold requests.",
@@ -117,7 +117,7 @@ def _require_possible(plan: DeployPlan, prepared: Preparation) -> None:
 def require_consent(plan: DeployPlan, request: DeployRequest) -> None:
     """Raises RefusedError if the plan has downtime or loses data, and no option accepts that."""
     given = {"--accept-downtime": request.accept_downtime, "--accept-data-loss": request.accept_data_loss}
-    needed = schema_text.consents(plan.schema)
+    needed = plan_text.consents(plan.schema)
     if missing := [option for option in needed if not given[option]]:
         costs = " and ".join(option.removeprefix("--accept-").replace("-", " ") for option in missing)
         raise RefusedError(

@@ -9,11 +9,11 @@ from datetime import UTC, datetime
 from bulkhead.config.problem import listed
 from bulkhead.errors import FATAL, Error, FailedError, HostError
 from bulkhead.node.schema.plan import READY, UNFIT, UNKNOWN, SchemaPlan
-from bulkhead.operations.commands.deploy import schema_text
-from bulkhead.operations.commands.deploy.judge.background import in_background
+from bulkhead.operations.commands.deploy import plan_text
 from bulkhead.operations.commands.deploy.left_out import Marker
 from bulkhead.operations.commands.deploy.plan import DEPLOY, DeployPlan
 from bulkhead.operations.commands.deploy.progress import Progress
+from bulkhead.operations.commands.deploy.verification.background import in_background
 from bulkhead.operations.releases import migrations
 from bulkhead.operations.tiers.application.cluster import DeployCluster, Results
 from bulkhead.operations.tiers.load_balancers.site_hold import HOLD_SECONDS
@@ -31,7 +31,7 @@ class Migrator:
         self._options = ["--accept-data-loss"] * accept_loss
         self._held_since: float | None = None
         self._entry: dict[str, object] = {}  # for the ledger, which must not prolong a pause
-        self._return: Future[SchemaPlan] | None = None
+        self._rollback_analysis: Future[SchemaPlan] | None = None
         self.has_started = False  # the schema may have changed
         self.has_migrated = False  # it fits the new release
         self.restore_command = ""
@@ -42,7 +42,7 @@ class Migrator:
 
     def _host(self, release: str) -> str:
         plan = self._plan
-        hosts = self._progress.sound([plan.migrate_on, *plan.nodes]) or list(plan.nodes)
+        hosts = self._progress.healthy([plan.migrate_on, *plan.nodes]) or list(plan.nodes)
         hosts = [host for host in hosts if host not in self._progress.down] or hosts
         return min(
             hosts, key=lambda host: release != plan.target.id and release not in plan.nodes[host].sha256
@@ -72,19 +72,21 @@ class Migrator:
             ) from None
         self.has_migrated = True
         self._write_entry()
-        self._return = in_background(self._analyse_return)  # so that a rollback need not wait for it
+        self._rollback_analysis = in_background(
+            self._analyse_rollback
+        )  # so that a rollback need not wait for it
 
-    def migrate_in_pause(self, check_stop: Callable[[], None]) -> None:
+    def migrate_in_pause(self, raise_if_stopped: Callable[[], None]) -> None:
         """Returns with the requests held, and every host closed."""
         plan, progress = self._plan, self._progress
         release, host = plan.target.id, self._host(plan.target.id)
-        progress.started = progress.sound(plan.nodes)
+        progress.started = progress.healthy(plan.nodes)
         progress.next_step(progress.started, f"load {release}, and let background work finish")
         progress.report(progress.started, "starting", release)
         progress.write("migrating", host=host)
 
         def before_hold() -> None:
-            check_stop()
+            raise_if_stopped()
             self._announce(host)
 
         self._in_pause(host, release, lambda: self._forward(host, "--paused"), before_hold, is_return=False)
@@ -111,7 +113,7 @@ class Migrator:
             return
         if dropped:
             self._progress.write("cleaned up", dropped=dropped)
-            self._say(["Cleaned up what earlier migrations had kept:", *schema_text.indented(dropped)])
+            self._say(["Cleaned up what earlier migrations had kept:", *plan_text.indented(dropped)])
 
     # --- back to the previous one ---------------------------------------------------------------------------
 
@@ -127,9 +129,9 @@ class Migrator:
 
     def for_previous_release(self) -> SchemaPlan:
         """Returns what the previous release needs of the schema now."""
-        return self._return.result() if self._return else self._analyse_return()
+        return self._rollback_analysis.result() if self._rollback_analysis else self._analyse_rollback()
 
-    def _analyse_return(self) -> SchemaPlan:
+    def _analyse_rollback(self) -> SchemaPlan:
         plan = self._plan
         if not (self.has_started and plan.changes_schema and plan.previous):
             return SchemaPlan(READY)
@@ -147,7 +149,7 @@ class Migrator:
     def migrate_back(self, release: str, schema: SchemaPlan) -> None:
         """Returns with the requests held, and every host closed."""
         host, running = self._host(release), [self._plan.target.id]
-        self._say(["Changing the schema back, in a pause:", *schema_text.indented(schema.reversals)])
+        self._say(["Changing the schema back, in a pause:", *plan_text.indented(schema.reversals)])
         self._in_pause(
             host,
             release,
@@ -238,7 +240,7 @@ class Migrator:
             is_serving and time.monotonic() - self._held_since > HOLD_SECONDS
         ):  # their checks have failed since
             cluster.wait_in_service(
-                progress.sound([host for host in progress.switched if host not in self._plan.held])
+                progress.healthy([host for host in progress.switched if host not in self._plan.drained])
             )
         silent = cluster.hold.release() if is_serving else cluster.hold.give_up()
         seconds, self._held_since = time.monotonic() - self._held_since, None

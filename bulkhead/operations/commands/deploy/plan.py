@@ -40,10 +40,10 @@ class DeployPlan:
     waves: tuple[Wave, ...]
     to_stage: tuple[str, ...]  # hosts that need the archive
     migrate: tuple[str, ...]  # command; empty if no migration runs
-    held: frozenset[str]  # drained by an operator: switched, and left drained
+    drained: frozenset[str]  # by an operator: switched, and left drained
     lost: Mapping[str, str] = field(default_factory=dict)  # unreachable hosts, with the reason
     before: Mapping[str, str | None] = field(default_factory=dict)  # each host's rollback target
-    ran: tuple[str, ...] = ()  # migrations since then, which a rollback does not revert
+    later_migrations: tuple[str, ...] = ()  # since those releases; a rollback does not revert them
     after: tuple[str, ...] = ()  # command that runs once, when all hosts have the release
     skipped: tuple[str, ...] = ()  # with --skip
     command_line: CommandLine = WITHOUT_APP
@@ -170,16 +170,16 @@ def make_plan(
     batches: str = "100%",
     at_once: str = "100%",
     migrate: Sequence[str] = (),
-    held: Collection[str] = (),
+    drained: Collection[str] = (),
     lost: Mapping[str, str] | None = None,
     before: Mapping[str, str | None] | None = None,
-    ran: Sequence[str] = (),
+    later_migrations: Sequence[str] = (),
     after: Sequence[str] = (),
     owes_after: bool = False,
     skipped: Sequence[str] = (),
 ) -> DeployPlan:
-    """`at_once`: the share of a tier that may run both releases. `held`: drained servers. `owes_after`: an
-    earlier deploy of this release did not finish `after`."""
+    """`at_once`: the share of a tier that may run both releases. `owes_after`: an earlier deploy of this
+    release did not finish `after`."""
 
     def is_done(node: AppNode) -> bool:
         is_current = node.current == target.id and node.sha256.get(target.id) == target.sha256
@@ -187,7 +187,7 @@ def make_plan(
 
     todo = [node for node in nodes.values() if not is_done(node)]
     # Last: a drained server gets no requests, and one without a release cannot switch back.
-    todo.sort(key=lambda node: (node.host in held, not node.current))
+    todo.sort(key=lambda node: (node.host in drained, not node.current))
     if not any(node.current for node in todo):  # they serve no users yet
         batches = at_once = "100%"
     servers = _server_batches([node.host for node in todo if node.has_pools], batches)
@@ -210,11 +210,11 @@ def make_plan(
         waves=(ordered,) if ordered and at_once == "100%" else tuple(waves),
         to_stage=tuple(host for host, node in nodes.items() if node.sha256.get(target.id) != target.sha256),
         migrate=tuple(migrate) if changes else (),
-        held=frozenset(held) & frozenset(nodes),
+        drained=frozenset(drained) & frozenset(nodes),
         lost=dict(lost or {}),
         # `before` comes from the ledger of the interrupted operation, which has already switched some hosts.
         before={host: node.missed or node.current for host, node in nodes.items()} | dict(before or {}),
-        ran=tuple(ran),
+        later_migrations=tuple(later_migrations),
         skipped=tuple(skipped),
         after=tuple(after) if changes or owes_after else (),
     )

@@ -29,9 +29,25 @@ from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.store.local import manifest_of
 from bulkhead.operations.tiers.application import facts
 from bulkhead.operations.tiers.application.cluster import DeployCluster
-from bulkhead.operations.tiers.application.hosts import AppNode
+from bulkhead.operations.tiers.application.hosts import AppNode, Target
 
 NO_LIMIT = 10**6
+
+
+@dataclass(frozen=True)
+class State:
+    """What the hosts and the ledger report before the operation starts."""
+
+    facts: facts.DeployFacts
+    operations: Sequence[Sequence[history.Entry]]
+    last: history.LastRollout | None
+    known_warnings: KnownWarnings
+    checkout: Checkout
+
+    @property
+    def unfinished(self) -> history.LastRollout | None:
+        """The interrupted operation that this one follows."""
+        return self.last if self.last and self.last.open else None
 
 
 @dataclass(frozen=True)
@@ -41,26 +57,22 @@ class Preparation:
     request: DeployRequest  # with --resume, that of the interrupted operation
     skipped: Sequence[str]  # with --skip, of any tier
     cluster: DeployCluster
-    facts: facts.DeployFacts
+    state: State
     plan: DeployPlan
     settings: Settings
-    unfinished: history.Left | None  # the interrupted operation that this one follows
     host_settings: Mapping[str, OwnSettings]  # also of skipped hosts
-    known: KnownWarnings
-    checkout: Checkout
-    restore_point: str  # before the migrations that have run since the target was live
 
     @property
     def nothing_to_do(self) -> bool:
         """An interrupted operation must be verified and closed, even if all of its hosts are switched."""
-        last, plan = self.unfinished, self.plan
+        last, plan = self.state.unfinished, self.plan
         closes = last is not None and (plan.operation == ROLLBACK or last.release == plan.target.id)
-        return not (plan.hosts or self.facts.lost or plan.skipped or closes)
+        return not (plan.hosts or self.state.facts.lost or plan.skipped or closes)
 
-    def require_sound(self) -> None:
-        """Raises RefusedError if a precondition of the operation fails."""
+    def require_preconditions(self) -> None:
+        """Raises RefusedError if the cluster is not ready for the operation."""
         facts.require_sound(
-            self.facts,
+            self.state.facts,
             self.plan.target,
             self.cluster.pools,
             has_balancers=self.cluster.has_balancers,
@@ -83,7 +95,7 @@ class Preparation:
     def lines(self, connections: Connections) -> list[str]:
         """Returns the plan for the screen."""
         shown = []
-        if last := self.unfinished:
+        if last := self.state.unfinished:
             shown.append(
                 f"The last {last.operation} ({last.release}, by {last.by} at {last.at}) "
                 f"stopped at {last.steps}."
@@ -96,14 +108,14 @@ class Preparation:
             shown.append("  all hosts are already switched; only the external check and the cleanup remain")
         return shown + [
             f"  the load balancer {name} is unreachable ({reason})"
-            for name, reason in self.facts.silent.items()
+            for name, reason in self.state.facts.silent.items()
             if name not in self.plan.lost
         ]
 
     def entry(self) -> dict[str, Any]:
         """Returns the first ledger entry. The next operation reads it (resume.py), possibly with another
         version of Bulkhead, so fields must keep their names and meanings."""
-        plan, last = self.plan, self.unfinished
+        plan, last = self.plan, self.state.unfinished
         manifest = manifest_of(store_of(self.inventory), plan.target.id)
         return {
             "release": plan.target.id,
@@ -111,7 +123,7 @@ class Preparation:
             "before": dict(plan.before),
             "batches": [list(batch.hosts) for batch in plan.batches],
             "skipped": list(plan.skipped),
-            "held": sorted(plan.held),
+            "held": sorted(plan.drained),
             "options": dict(self.request.options or {}),
             "migrated": bool(last and last.migrated and last.release == plan.target.id),
             "finished": bool(last and last.finished and last.release == plan.target.id),
@@ -132,34 +144,88 @@ def prepare(
     application, skipped = inventory.checked_application(), left_out.parse(inventory, request.skip)
     host_settings = _host_settings(inventory, application, request, say)
     inventory = left_out.without(inventory, skipped)
+    state = _read_state(inventory, connections, application)
+    request = _with_resumed(request, state.last, inventory.command_line)
+    _require_current_checkout(state.checkout, request, inventory.command_line)
+    if request.operation == ROLLBACK:
+        host_settings = _without_stale_secrets(host_settings, state.checkout, say)
+    settings = _deploy_settings(inventory, request, state.facts)
+    facts.require_hosts(state.facts, settings.max_failed, skipped)  # before a build, which takes minutes
+
+    to_send = {host: _to_send(host_settings[host], request) for host in state.facts.nodes}
+    nodes = {host: _with_changes(node.settled(), to_send[host]) for host, node in state.facts.nodes.items()}
+    server = _server_for_early_check(nodes)
+    early = EarlyCheck(inventory, connections, actions, server, to_send[server], say) if server else None
+    known = state.known_warnings
+    target, release = choose(inventory, connections, request, nodes, state.operations, known, say, early)
+    nodes = early.updated(nodes) if early else nodes
+
+    skipped_nodes = [host for host in skipped if host in host_settings]
+    return Preparation(
+        inventory=inventory,
+        application=application,
+        request=request,
+        skipped=skipped,
+        cluster=DeployCluster(inventory, connections, actions, application, release, to_send, known),
+        state=state,
+        plan=_draft_plan(inventory, application, request, settings, state, target, nodes, skipped_nodes),
+        settings=settings,
+        host_settings=host_settings,
+    )
+
+
+def _read_state(inventory: Inventory, connections: Connections, application: Application) -> State:
     with ThreadPoolExecutor(2) as background:
-        reading = background.submit(Checkout, inventory, connections)
+        checkout = background.submit(Checkout, inventory, connections)
         ledger = background.submit(history.past_operations, inventory, connections)
         cluster_facts = facts.settled(inventory, connections, application)
     operations = ledger.result()
-    last, known = history.left_by(operations), KnownWarnings(operations, inventory.command_line)
-    request = _continuing(request, last, inventory.command_line)
-    checkout = reading.result()
-    if request.operation != ROLLBACK and not request.overwrite:
-        command = "bulkhead converge" if request.keeps_release else inventory.command_line("deploy")
-        checkout.require_current(f"{command} --overwrite")
-    elif request.operation == ROLLBACK and (missing := checkout.missing()):
-        say(
-            f"WARNING: the hosts keep their current secrets. This checkout lacks changes:{described(missing)}"
-        )
-        host_settings = {host: {"secrets": {}} for host in host_settings}
-    settings = _deploy_settings(inventory, request, cluster_facts)
-    facts.require_hosts(cluster_facts, settings.max_failed, skipped)  # before a build, which takes minutes
+    return State(
+        facts=cluster_facts,
+        operations=operations,
+        last=history.last_rollout(operations),
+        known_warnings=KnownWarnings(operations, inventory.command_line),
+        checkout=checkout.result(),
+    )
 
-    sent = {host: _to_send(host_settings[host], request) for host in cluster_facts.nodes}
-    nodes = {host: _with_changes(node.settled(), sent[host]) for host, node in cluster_facts.nodes.items()}
-    early = None
-    server = next((host for host, node in nodes.items() if node.has_pools), None)
-    if server and not any(node.current or node.missed or node.unfinished for node in nodes.values()):
-        early = EarlyCheck(inventory, connections, actions, server, sent[server], say)
-    target, release = choose(inventory, connections, request, nodes, operations, known, say, early)
-    nodes = early.updated(nodes) if early else nodes
-    migrate, after, owes_after = _commands(application, request, last, target.id)
+
+def _require_current_checkout(checkout: Checkout, request: DeployRequest, command_line: CommandLine) -> None:
+    if request.operation != ROLLBACK and not request.overwrite:
+        command = "bulkhead converge" if request.keeps_release else command_line("deploy")
+        checkout.require_current(f"{command} --overwrite")
+
+
+def _without_stale_secrets(
+    host_settings: dict[str, OwnSettings], checkout: Checkout, say: Callable[[str], None]
+) -> dict[str, OwnSettings]:
+    """An outdated checkout does not block a rollback, but must not send its secrets."""
+    if not (missing := checkout.missing()):
+        return host_settings
+    say(f"WARNING: the hosts keep their current secrets. This checkout lacks changes:{described(missing)}")
+    return {host: {"secrets": {}} for host in host_settings}
+
+
+def _server_for_early_check(nodes: Mapping[str, AppNode]) -> str | None:
+    """Only a first deploy checks its settings before the build has finished."""
+    if any(node.current or node.missed or node.unfinished for node in nodes.values()):
+        return None
+    return next((host for host, node in nodes.items() if node.has_pools), None)
+
+
+def _draft_plan(
+    inventory: Inventory,
+    application: Application,
+    request: DeployRequest,
+    settings: Settings,
+    state: State,
+    target: Target,
+    nodes: Mapping[str, AppNode],
+    skipped: Sequence[str],
+) -> DeployPlan:
+    """Returns the plan without the analysis of the schema, which examine.py adds."""
+    migrate, after, owes_after = _commands(application, request, state.last, target.id)
+    targets = resume.rollback_targets(state.last, request.operation, target.id)
+    since = target.id if request.operation == ROLLBACK else None
     plan = make_plan(
         request.operation,
         target,
@@ -167,34 +233,19 @@ def prepare(
         batches=settings.batches,
         at_once=settings.at_once,
         migrate=migrate,
-        held={host for host, _ in cluster_facts.drained},
-        lost=cluster_facts.lost,
-        # New settings that fail must not change the code.
-        before=None if request.keeps_release else resume.inherited(last, request.operation, target.id),
-        ran=resume.ran_since(operations, target.id if request.operation == ROLLBACK else None),
+        drained={host for host, _ in state.facts.drained},
+        lost=state.facts.lost,
+        before=None if request.keeps_release else targets,  # new settings that fail must not change the code
+        later_migrations=resume.migrations_since(state.operations, since),
         after=after,
         owes_after=owes_after,
-        skipped=[host for host in skipped if host in host_settings],
-    )
-    return Preparation(
-        inventory=inventory,
-        application=application,
-        request=request,
         skipped=skipped,
-        cluster=DeployCluster(inventory, connections, actions, application, release, sent, known),
-        facts=cluster_facts,
-        plan=replace(
-            plan,
-            command_line=inventory.command_line,
-            keeps_release=request.keeps_release,
-            has_own_database=_has_own_database(inventory),
-        ),
-        settings=settings,
-        unfinished=last if last and last.open else None,
-        host_settings=host_settings,
-        known=known,
-        checkout=checkout,
-        restore_point=resume.restore_point(operations, target.id),
+    )
+    return replace(
+        plan,
+        command_line=inventory.command_line,
+        keeps_release=request.keeps_release,
+        has_own_database=_has_own_database(inventory),
     )
 
 
@@ -215,8 +266,8 @@ def _host_settings(
     }
 
 
-def _continuing(
-    request: DeployRequest, last: history.Left | None, command_line: CommandLine
+def _with_resumed(
+    request: DeployRequest, last: history.LastRollout | None, command_line: CommandLine
 ) -> DeployRequest:
     """With --resume, the request of the interrupted operation. Options that are given again override."""
     options = {name: value for name, value in (request.options or {}).items() if value is not None}
@@ -265,12 +316,12 @@ def _with_changes(node: AppNode, settings: OwnSettings) -> AppNode:
 
 
 def _commands(
-    application: Application, request: DeployRequest, last: history.Left | None, release: str
+    application: Application, request: DeployRequest, last: history.LastRollout | None, release: str
 ) -> tuple[Sequence[str], Sequence[str], bool]:
     """Returns `migrate` and `after` if they are due, and whether an unfinished deploy owes `after`."""
     if request.operation == ROLLBACK or request.keeps_release or (request.options or {}).get("no_migrate"):
         return (), (), False
     has_migrated = request.resume and last and last.migrated
-    return () if has_migrated else application.migrate or (), *resume.last_command(
-        last, release, application.after
-    )
+    migrate = () if has_migrated else application.migrate or ()
+    after, owes_after = resume.after_command(last, release, application.after)
+    return migrate, after, owes_after

@@ -16,8 +16,9 @@ OUTPUT_CHARACTERS = 2000  # of a command's output and of a failure's reason, in 
 
 class Progress:
     def __init__(self, plan: DeployPlan, view: View, record: Record) -> None:
-        self.plan, self.say = plan, view.say
-        self._view, self._record = view, record
+        self.plan, self.view, self.say = plan, view, view.say
+        self._record = record
+        self.started_at = unix_now()
         self.step = 0
         self.events: list[Event] = []
         self.started: list[str] = []  # hosts that run both releases
@@ -30,12 +31,12 @@ class Progress:
         self.stranded: dict[str, str] = {}  # hosts that could not roll back, with the reason
         self.left_out: list[str] = []  # they catch up when they return
 
-    def sound(self, hosts: Collection[str]) -> list[str]:
+    def healthy(self, hosts: Collection[str]) -> list[str]:
         return [host for host in hosts if host not in self.failed]
 
     def next_step(self, hosts: Sequence[str] | str, what: str) -> None:
         self.step += 1
-        self._view.step(self.step, self.plan.steps, hosts if isinstance(hosts, str) else names(hosts), what)
+        self.view.step(self.step, self.plan.steps, hosts if isinstance(hosts, str) else names(hosts), what)
 
     def write(self, event: str, **fields: Any) -> None:
         """Writes an entry to the ledger."""
@@ -48,19 +49,19 @@ class Progress:
         for host in hosts:
             if state in STATES:
                 self.events.append(Event(unix_now(), host, state))
-            self._view.node(host, release, state)
+            self.view.node(host, release, state)
 
     def fail(self, host: str, reason: str) -> None:
         self.failed[host] = reason  # the final message shows it
         self.events.append(Event(unix_now(), host, "failed"))
-        self._view.node(host, state="failed")
+        self.view.node(host, state="failed")
         self.write("failure", host=host, said=reason[-OUTPUT_CHARACTERS:])
 
     def succeeded(self, results: Mapping[str, object]) -> list[str]:
         """Returns the hosts whose result is no error, and records the others as failed."""
         for host, reason in self.reasons(results).items():
             self.fail(host, reason)
-        return self.sound(results)
+        return self.healthy(results)
 
     def reasons(self, results: Mapping[str, object]) -> dict[str, str]:
         """Returns the reason of each error. Raises one that must end the operation."""
@@ -120,7 +121,7 @@ class Progress:
         lines += [
             f"{host} was drained by an operator, and stays drained. To undo: "
             + self.plan.command_line("undrain", host)
-            for host in sorted(self.plan.held)
+            for host in sorted(self.plan.drained)
         ]
         return "".join(f"\n  {line}" for line in lines)
 

@@ -29,11 +29,11 @@ def report(outputs: Mapping[str, str], say: Callable[[str], None]) -> None:
                 say(f"{host}: {line}")
 
 
-def here(store: Path, spare: Collection[str], keep: int, say: Callable[[str], None]) -> None:
+def local_store(store: Path, spare: Collection[str], keep: int, say: Callable[[str], None]) -> None:
     """Prunes the controller's store, which keeps as many releases and timelines as a host keeps releases. A
     failure is only reported."""
     try:
-        expired = prune(store, {*spare, *elsewhere(store)}, keep)
+        expired = prune(store, {*spare, *needed_by_other_environments(store)}, keep)
         timelines = newest_only(store / TIMELINES, "*.svg", keep)
     except OSError as error:
         say(f"Could not remove old releases from {store}: {error}")
@@ -44,7 +44,7 @@ def here(store: Path, spare: Collection[str], keep: int, say: Callable[[str], No
         say(f"Removed from {store}: {' and '.join(removed)}")
 
 
-def elsewhere(store: Path) -> set[str]:
+def needed_by_other_environments(store: Path) -> set[str]:
     """Returns the releases that other environments in this store need: the target of each one's last deploy
     or rollback, and the releases that it replaced."""
     last: dict[str, set[str]] = {}

@@ -3,32 +3,34 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from bulkhead.cluster.history import SERVED, Entry, Left, left_by
+from bulkhead.cluster.history import SERVED, Entry, LastRollout, last_rollout
 from bulkhead.config.command_line import WITHOUT_APP, CommandLine
 from bulkhead.errors import RefusedError
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK
 from bulkhead.operations.releases.migrations import in_entry
 
 
-def inherited(left: Left | None, operation: str, release: str) -> Mapping[str, str | None] | None:
+def rollback_targets(
+    last: LastRollout | None, operation: str, release: str
+) -> Mapping[str, str | None] | None:
     """Returns the hosts' releases from before an unfinished deploy, as rollback targets for the next one: no
     host may roll back to an unfinished release. The target of any other host is its current release."""
-    if left is None or not left.open or operation != DEPLOY or (left.served and left.release != release):
+    if last is None or not last.open or operation != DEPLOY or (last.served and last.release != release):
         return None
-    before = dict.fromkeys(left.before, left.release) if left.operation == ROLLBACK else left.before
+    before = dict.fromkeys(last.before, last.release) if last.operation == ROLLBACK else last.before
     return {host: previous for host, previous in before.items() if previous not in (None, release)}
 
 
-def last_command(
-    left: Left | None, release: str, command: Sequence[str] | None
+def after_command(
+    last: LastRollout | None, release: str, command: Sequence[str] | None
 ) -> tuple[Sequence[str], bool]:
     """Returns this deploy's `after` command, and whether an unfinished deploy of the release owes it."""
-    if left and left.open and (left.operation, left.release) == (DEPLOY, release):
-        return ((), False) if left.finished else (command or (), True)
+    if last and last.open and (last.operation, last.release) == (DEPLOY, release):
+        return ((), False) if last.finished else (command or (), True)
     return command or (), False
 
 
-def ran_since(operations: Sequence[Sequence[Entry]], release: str | None) -> list[str]:
+def migrations_since(operations: Sequence[Sequence[Entry]], release: str | None) -> list[str]:
     """Returns the migrations applied since this release was last live; with None, since any release was."""
     return [line for entry in _migrated_since(operations, release) for line in in_entry(entry)]
 
@@ -59,28 +61,28 @@ def unfinished(operations: Sequence[Sequence[Entry]]) -> set[str]:
     return {release for release, served in completed.items() if not served}
 
 
-def to_resume(left: Left | None, command_line: CommandLine = WITHOUT_APP) -> Left:
-    if left is None or not left.open:
+def to_resume(last: LastRollout | None, command_line: CommandLine = WITHOUT_APP) -> LastRollout:
+    if last is None or not last.open:
         reason = (
-            f"the last deploy ({left.release}, by {left.by}) completed" if left else "the ledger has none"
+            f"the last deploy ({last.release}, by {last.by}) completed" if last else "the ledger has none"
         )
         raise RefusedError(
             f"There is no deploy to resume: {reason}.",
             hint=f"To start a new one, run: {command_line('deploy')}",
         )
-    if left.going_back:
+    if last.rolling_back:
         raise RefusedError(
-            f"The deploy of {left.release} failed, and its rollback was interrupted.",
+            f"The deploy of {last.release} failed, and its rollback was interrupted.",
             hint=f"Complete the rollback: {command_line('rollback')}",
         )
-    return left
+    return last
 
 
-def _last_release_change(operations: Sequence[Sequence[Entry]]) -> Left | None:
+def _last_release_change(operations: Sequence[Sequence[Entry]]) -> LastRollout | None:
     """The last completed deploy or rollback, except those that only gave empty hosts the live release."""
-    last: Left | None = None
+    last: LastRollout | None = None
     for entries in operations:
-        rollout = left_by([entries])
+        rollout = last_rollout([entries])
         if rollout is None or not rollout.served:
             continue
         replaced = set(rollout.before.values()) - {None, rollout.release}
@@ -96,7 +98,7 @@ def release_before(
 ) -> str:
     """Returns the default target of `bulkhead rollback`, which is the same for all hosts. `previous`: the
     hosts' previous releases, in case the ledger does not have them."""
-    last = left_by(operations)
+    last = last_rollout(operations)
     unfinished_last = last is not None and last.open
     if not unfinished_last:
         # A deploy that was rolled back automatically has nothing to undo: use the one before it.

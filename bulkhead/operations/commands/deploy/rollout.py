@@ -15,13 +15,13 @@ from bulkhead.errors import (
 from bulkhead.node.release.rollout import LEASE_SECONDS
 from bulkhead.node.release.services import PARTS
 from bulkhead.operations.commands.deploy import prune
-from bulkhead.operations.commands.deploy.judge.judge import Judge
 from bulkhead.operations.commands.deploy.left_out import Marker
 from bulkhead.operations.commands.deploy.migrate import Migrator, PauseError
 from bulkhead.operations.commands.deploy.plan import DEPLOY, Batch, DeployPlan, Wave, parts_of
 from bulkhead.operations.commands.deploy.progress import OUTPUT_CHARACTERS, Progress
 from bulkhead.operations.commands.deploy.settings import Settings
 from bulkhead.operations.commands.deploy.undo import Undo
+from bulkhead.operations.commands.deploy.verification.verifier import Verifier
 from bulkhead.operations.skeleton.stop import StoppedError
 from bulkhead.operations.tiers.application.cluster import DeployCluster
 
@@ -37,7 +37,7 @@ class Rollout:
     plan: DeployPlan
     settings: Settings
     cluster: DeployCluster
-    judge: Judge
+    verifier: Verifier
     progress: Progress
     stopping: threading.Event
     mark_left_out: Marker
@@ -51,7 +51,7 @@ class Rollout:
             self._stage()
             self._configure()
             if not self.plan.pauses:
-                self._check_stop()
+                self._raise_if_stopped()
                 self.migrator.migrate_live()
             with self._leases_renewed():
                 self._switch_or_undo()
@@ -87,7 +87,7 @@ class Rollout:
             raise
         except PauseError as error:
             self.undo.abandon(error)
-        except FailedError as error:  # the release could not be judged
+        except FailedError as error:  # the release could not be verified
             if self.plan.operation != DEPLOY:
                 raise
             self.progress.problems.append(error.message)
@@ -104,21 +104,21 @@ class Rollout:
                 self._make_room(wave)
 
     def _switch_in_pause(self) -> None:
-        self._check_stop()
+        self._raise_if_stopped()
         progress, servers = self.progress, self.plan.batches[0]
-        self.migrator.migrate_in_pause(self._check_stop)
-        progress.next_step(progress.sound(servers.hosts), "switch the requests")
+        self.migrator.migrate_in_pause(self._raise_if_stopped)
+        progress.next_step(progress.healthy(servers.hosts), "switch the requests")
         since = unix_now()
         progress.succeeded(self.migrator.reopen(self.plan.target.id, progress.started))
-        self._require_budget()
-        if not progress.sound(servers.hosts):
+        self._enforce_max_failed()
+        if not progress.healthy(servers.hosts):
             raise RejectedError
         self.migrator.end_pause()
-        progress.report(progress.sound(servers.hosts), "switched")
+        progress.report(progress.healthy(servers.hosts), "switched")
         for workers in self.plan.batches[1:]:
             self._flip(workers)
         self._watch(servers, self._servers(servers.hosts), since)
-        self._require_budget()
+        self._enforce_max_failed()
 
     @contextmanager
     def _leases_renewed(self) -> Iterator[None]:
@@ -139,19 +139,19 @@ class Rollout:
 
     def _stage(self) -> None:
         progress = self.progress
-        if hosts := progress.sound(self.plan.to_stage):
+        if hosts := progress.healthy(self.plan.to_stage):
             progress.next_step(hosts, f"receive {self.plan.target.id}")
             progress.write("staged", nodes=progress.succeeded(self.cluster.send(hosts, progress.say)))
             self._require_enough_hosts()
 
     def _configure(self) -> None:
         progress, plan = self.progress, self.plan
-        progress.succeeded(self.cluster.configure(progress.sound(plan.hosts), plan.target.id))
+        progress.succeeded(self.cluster.configure(progress.healthy(plan.hosts), plan.target.id))
         self._require_enough_hosts()
 
     def _require_enough_hosts(self) -> None:
         progress = self.progress
-        if len(progress.failed) > self.settings.max_failed or not progress.sound(self.plan.nodes):
+        if len(progress.failed) > self.settings.max_failed or not progress.healthy(self.plan.nodes):
             raise FailedError(
                 f"Too many hosts failed, and none was switched:{progress.failures()}",
                 hint=f"Fix the cause, then run: {progress.retry}",
@@ -160,7 +160,7 @@ class Rollout:
     # --- while both releases run ----------------------------------------------------------------------------
 
     def _start(self, wave: Wave) -> None:
-        self._check_stop()
+        self._raise_if_stopped()
         progress, plan, target = self.progress, self.plan, self.plan.target
         parts = {host: own for host, own in parts_of(wave).items() if host not in progress.failed}
         # An interrupted rollback goes on, because the release that it leaves is the bad one.
@@ -169,11 +169,11 @@ class Rollout:
         progress.started += [host for host in parts if host not in progress.started]
         progress.report(list(parts), "starting", target.id)
         progress.report(progress.succeeded(self.cluster.start(parts, target, fallbacks)), "standby")
-        self._require_budget()
+        self._enforce_max_failed()
 
     def _flip(self, batch: Batch) -> None:
-        self._check_stop()
-        progress, hosts, since = self.progress, self.progress.sound(batch.hosts), unix_now()
+        self._raise_if_stopped()
+        progress, hosts, since = self.progress, self.progress.healthy(batch.hosts), unix_now()
         progress.next_step(hosts, f"switch the {'requests' if batch.pools else 'workers'}")
         if batch.pools:
             # Also if the command fails: it may have got that far.
@@ -184,8 +184,8 @@ class Rollout:
         if batch.pools:
             self._watch(batch, self._servers(hosts), since)
         else:
-            self.judge.workers_switched(hosts)
-        self._require_budget()
+            self.verifier.workers_switched(hosts)
+        self._enforce_max_failed()
 
     def _watch(self, piece: Batch, servers: Sequence[str], since: float) -> None:
         """Gets the verdict once all pieces of a batch have switched."""
@@ -193,16 +193,16 @@ class Rollout:
         for host, reason in self.cluster.wait_in_service(servers).items():
             progress.fail(host, reason)
         failed = [host for host in piece.hosts if host in progress.failed and host in progress.switched]
-        self.judge.switched(progress.sound(servers), since, failed=failed)
-        self._require_budget()
+        self.verifier.switched(progress.healthy(servers), since, failed=failed)
+        self._enforce_max_failed()
         batch = next(batch for batch in self.plan.batches if batch.name == piece.name)
-        judged = self._servers(batch.hosts)
-        if self.settings.bake_seconds and judged and piece.hosts[-1] == batch.hosts[-1]:
+        watched = self._servers(batch.hosts)
+        if self.settings.bake_seconds and watched and piece.hosts[-1] == batch.hosts[-1]:
             later = self.plan.batches[self.plan.batches.index(batch) + 1 :]
             is_last = not any(self._servers(other.hosts) for other in later if other.pools)
-            failures = self.judge.verdict(judged, is_last=is_last)
+            failures = self.verifier.verdict(watched, is_last=is_last)
             progress.rejected |= failures.keys()
-            progress.write("verdict", nodes=judged, verdicts=self.judge.summaries)
+            progress.write("verdict", nodes=watched, verdicts=self.verifier.summaries)
             for host, reason in failures.items():
                 progress.fail(host, reason)
 
@@ -211,35 +211,35 @@ class Rollout:
         plan = self.plan
         return [
             host
-            for host in self.progress.sound(hosts)
-            if plan.nodes[host].has_pools and host not in plan.held
+            for host in self.progress.healthy(hosts)
+            if plan.nodes[host].has_pools and host not in plan.drained
         ]
 
     def _make_room(self, wave: Wave) -> None:
         """Frees the old release's database connections for the next wave."""
-        hosts = self.progress.sound(parts_of(wave))
+        hosts = self.progress.healthy(parts_of(wave))
         self.progress.next_step(hosts, "stop the old release")
         self.progress.succeeded(self.cluster.stop_old(hosts, self.plan.target.id, [wave[0].part]))
-        self._require_budget()
+        self._enforce_max_failed()
 
     def _verify(self) -> None:
-        self._check_stop()
+        self._raise_if_stopped()
         progress, plan = self.progress, self.plan
         progress.next_step("from outside", f"verify that every application server serves {plan.target.id}")
-        progress.problems += self.judge.verify(self._servers(plan.nodes))
+        progress.problems += self.verifier.verify(self._servers(plan.nodes))
         if progress.problems and plan.operation == DEPLOY:
             raise RejectedError
 
     def _finish(self) -> None:
-        self._check_stop()
+        self._raise_if_stopped()
         progress, plan, release = self.progress, self.plan, self.plan.target.id
-        self.judge.stop_steering()
+        self.verifier.stop_steering()
         if progress.started:
             progress.next_step(progress.started, "stop the old release")
         # These start something when the old release has stopped, which can still fail the deploy.
         late = [host for host in progress.started if plan.nodes[host].starts_late]
         progress.succeeded(self.cluster.stop_old(late, release, PARTS))
-        self._require_budget()
+        self._enforce_max_failed()
         results = self.cluster.finish(
             progress.started, release, self.settings.keep_releases, prune.spared(plan)
         )
@@ -247,17 +247,17 @@ class Rollout:
         progress.report(finished, "back")
         prune.report({host: str(results[host]) for host in finished}, progress.say)
 
-    def _require_budget(self) -> None:
+    def _enforce_max_failed(self) -> None:
         """Within the budget, a host that has failed returns to its old release."""
         progress = self.progress
         if len(progress.failed) > self.settings.max_failed:
             raise RejectedError
-        if self.plan.operation == DEPLOY and not progress.sound(self.plan.nodes):
+        if self.plan.operation == DEPLOY and not progress.healthy(self.plan.nodes):
             raise RejectedError
         if failed := [host for host in progress.started if host in progress.failed]:
             self.undo.leave_out(failed)
 
-    def _check_stop(self) -> None:
+    def _raise_if_stopped(self) -> None:
         # A switch that cannot be undone completes: its hosts would do that anyway.
         if self.stopping.is_set() and (self.plan.is_reversible or not self.progress.started):
             raise StoppedError
@@ -270,7 +270,7 @@ class Rollout:
             return
         details = progress.failures() + self.undo.details()
         hint = f"Fix the hosts that are up, then run: {progress.resume}"
-        if not progress.sound(self.plan.nodes):
+        if not progress.healthy(self.plan.nodes):
             raise FailedError(f"No host has finished its switch to {release}:{details}", hint=hint)
         raise PartialError(
             f"Release {release} is on all hosts except {listed(progress.failed)}:{details}", hint=hint
@@ -279,7 +279,7 @@ class Rollout:
     def require_working(self) -> None:
         """Raises PartialError if the release that is now live fails."""
         progress = self.progress
-        progress.problems += self.judge.still_failing()
+        progress.problems += self.verifier.still_failing()
         if progress.problems:
             raise PartialError(
                 f"Release {self.plan.target.id} is live, but it fails:{progress.failures()}"

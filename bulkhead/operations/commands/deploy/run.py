@@ -1,8 +1,9 @@
 """`bulkhead deploy` and `bulkhead rollback`: plan -> show -> confirm -> act -> verify -> record."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,8 +15,7 @@ from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.schema import Model, problems_with
 from bulkhead.errors import Error, PartialError, SettingsError, escaped
 from bulkhead.operations.commands.deploy import certificates, left_out, prune
-from bulkhead.operations.commands.deploy.examine import examined, require_consent
-from bulkhead.operations.commands.deploy.judge.judge import Judge
+from bulkhead.operations.commands.deploy.examine import final_plan, require_consent
 from bulkhead.operations.commands.deploy.migrate import Migrator
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan
 from bulkhead.operations.commands.deploy.prepare import Preparation, prepare
@@ -25,6 +25,7 @@ from bulkhead.operations.commands.deploy.rollout import Rollout
 from bulkhead.operations.commands.deploy.settings import settings_of
 from bulkhead.operations.commands.deploy.timeline import svg
 from bulkhead.operations.commands.deploy.undo import Undo
+from bulkhead.operations.commands.deploy.verification.verifier import Verifier
 from bulkhead.operations.releases.store import live_release
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.stop import stoppable
@@ -47,41 +48,162 @@ def to_screen(line: str) -> None:
 def operate(
     inventory: Inventory, connections: Connections, request: DeployRequest, say: Say = to_screen
 ) -> None:
-    began = unix_now()
+    started = unix_now()
     _require_valid(inventory, request)
     skipped = left_out.parse(inventory, request.skip)
-
-    def say_line(line: str) -> None:
-        say(as_json("line", text=line) if request.as_json else line)
-
-    operation = Operation(
-        inventory, _name(request), request.yes, request.dry_run, kind=request.operation, say=say_line
-    )
+    operation = _operation(inventory, request, say)
     with operation.locked(connections, exempt=skipped) as actions:
-        prepared = prepare(inventory, connections, actions, request, say_line)
-        plan = prepared.plan
-        operation = replace(operation, kind=plan.operation)  # a resumed run may be a rollback
-        for line in prepared.warnings():
-            say_line(line)
-        if prepared.nothing_to_do:
-            operation.has_nothing_to_do(
-                f"Release {plan.target.id} is already deployed to {plural(len(plan.nodes), 'host')}. "
-                "Nothing was changed.",
-                release=plan.target.id,
-            )
-            if not request.dry_run:
-                _record(operation, connections, prepared)
-                if plan.operation == DEPLOY and not _renew(operation, connections, prepared):
-                    raise certificates.not_renewed()
+        prepared = prepare(inventory, connections, actions, request, operation.say)
+        Deployment(operation, connections, actions, prepared, say, started).run()
+
+
+class Deployment:
+    """One deploy or rollback, from its draft plan to its last line. The caller holds the lock."""
+
+    def __init__(
+        self,
+        operation: Operation,
+        connections: Connections,
+        actions: Actions,
+        prepared: Preparation,
+        output: Say,
+        started: float,
+    ) -> None:
+        self._operation = replace(operation, kind=prepared.plan.operation)  # a resumed run may be a rollback
+        self._inventory, self._say = operation.inventory, operation.say
+        self._connections, self._actions, self._prepared = connections, actions, prepared
+        self._output = output  # for the live view, which formats its own JSON
+        self._started = started
+        self._has_due_certificates = False
+
+    def run(self) -> None:
+        self._show(self._prepared.warnings())
+        if self._prepared.nothing_to_do:
+            self._finish_unchanged()
             return
-        prepared.require_sound()
-        prepared = examined(prepared, say_line)
-        for line in prepared.lines(connections):
-            say_line(line)
-        require_consent(prepared.plan, prepared.request)
-        if operation.confirm(_question(plan, inventory.environment_name)):
-            view = live.View(list(plan.nodes), say=say, as_json=request.as_json)
-            _act(operation, connections, actions, prepared, view, began)
+        self._prepared.require_preconditions()
+        self._examine_release()
+        self._show(self._prepared.lines(self._connections))
+        if self._confirm():
+            self._apply()
+
+    def _apply(self) -> None:
+        verifier = self._read_baseline()
+        with self._recorded_rollout(verifier) as rollout:
+            self._switch_hosts(rollout)
+            self._wait_for_first_workers()
+            self._record_and_renew()
+            self._prune_store()
+            rollout.require_working()  # last, when it has had the most requests
+        self._show_outcome(rollout)
+        self._require_renewed()
+
+    @property
+    def _plan(self) -> DeployPlan:
+        return self._prepared.plan
+
+    def _show(self, lines: Iterable[str]) -> None:
+        for line in lines:
+            self._say(line)
+
+    def _finish_unchanged(self) -> None:
+        release, hosts = self._plan.target.id, plural(len(self._plan.nodes), "host")
+        self._operation.has_nothing_to_do(
+            f"Release {release} is already deployed to {hosts}. Nothing was changed.", release=release
+        )
+        if not self._operation.dry_run:
+            self._record_live_release()
+            self._renew_certificates()
+            self._require_renewed()
+
+    def _examine_release(self) -> None:
+        self._prepared = replace(self._prepared, plan=final_plan(self._prepared, self._say))
+
+    def _confirm(self) -> bool:
+        require_consent(self._plan, self._prepared.request)
+        return self._operation.confirm(_question(self._plan, self._inventory.environment_name))
+
+    def _read_baseline(self) -> Verifier:
+        prepared = self._prepared
+        return Verifier(
+            prepared.inventory,
+            self._connections,
+            self._actions,
+            prepared.application,
+            prepared.plan,
+            prepared.settings,
+            since=self._started,
+            known=prepared.state.known_warnings,
+        )
+
+    @contextmanager
+    def _recorded_rollout(self, verifier: Verifier) -> Iterator[Rollout]:
+        """Opens the ledger entry. From here on, Ctrl-C stops the rollout only between its steps."""
+        prepared, plan, cluster = self._prepared, self._plan, self._prepared.cluster
+        view = live.View(list(plan.nodes), say=self._output, as_json=prepared.request.as_json)
+        with (
+            stoppable(view.say) as stopping,
+            self._operation.record(**prepared.entry()) as record,
+            prepared.state.known_warnings.recorded(record),
+        ):
+            progress = Progress(plan, view, record)
+            marker = left_out.Marker(
+                prepared.inventory, self._connections, self._actions, plan, prepared.host_settings
+            )
+            migrator = Migrator(plan, cluster, progress, marker, prepared.request.accept_data_loss)
+            undo = Undo(plan, cluster, verifier, progress, marker, migrator)
+            yield Rollout(
+                plan, prepared.settings, cluster, verifier, progress, stopping, marker, migrator, undo
+            )
+
+    def _switch_hosts(self, rollout: Rollout) -> None:
+        view = rollout.progress.view
+        try:
+            with view, rollout.verifier.following(view.say, view.traffic, rollout.stopping):
+                rollout.run()
+        except PartialError:  # the release is live
+            self._record_live_release()
+            raise
+        finally:
+            _save_timeline(self._inventory, rollout)
+
+    def _wait_for_first_workers(self) -> None:
+        """Until the brokers count them, `status` would report an outage."""
+        has_workers = self._prepared.application.queues and self._inventory.hosts("workers")
+        if has_workers and self._plan.is_first and not self._plan.skipped:
+            wait_counted(WorkerCluster(self._inventory, self._connections, self._actions))
+
+    def _record_and_renew(self) -> None:
+        with ThreadPoolExecutor(1) as background:
+            recording = background.submit(self._record_live_release)
+            self._renew_certificates()
+        recording.result()
+
+    def _record_live_release(self) -> None:
+        """Records the release for a recovery, and the project's files for other checkouts."""
+        live_release.record(self._inventory, self._connections, self._plan.target.id, self._say)
+        if self._plan.operation == DEPLOY:
+            self._prepared.state.checkout.record(self._operation.name, self._say)
+
+    def _renew_certificates(self) -> None:
+        if self._plan.operation == DEPLOY:
+            self._has_due_certificates = not certificates.renew(
+                self._inventory.cluster, self._connections, self._prepared.skipped, self._say
+            )
+
+    def _require_renewed(self) -> None:
+        if self._has_due_certificates:
+            raise certificates.not_renewed()
+
+    def _prune_store(self) -> None:
+        keep = self._prepared.settings.keep_releases
+        prune.local_store(store_of(self._inventory), prune.spared(self._plan), keep, self._say)
+
+    def _show_outcome(self, rollout: Rollout) -> None:
+        seconds = unix_now() - self._started
+        self._say(f"{_outcome(self._plan)} in {seconds:.0f} s.{rollout.progress.out_of_service()}")
+        if summary := rollout.verifier.summary():
+            self._say(summary)
 
 
 def _require_valid(inventory: Inventory, request: DeployRequest) -> None:
@@ -98,6 +220,13 @@ def _require_valid(inventory: Inventory, request: DeployRequest) -> None:
         raise SettingsError(f"--source {request.source} is not a directory.", hint="Name your checkout.")
 
 
+def _operation(inventory: Inventory, request: DeployRequest, output: Say) -> Operation:
+    def say(line: str) -> None:
+        output(as_json("line", text=line) if request.as_json else line)
+
+    return Operation(inventory, _name(request), request.yes, request.dry_run, kind=request.operation, say=say)
+
+
 def _name(request: DeployRequest) -> str:
     if request.keeps_release:
         return "settings.apply"
@@ -112,70 +241,6 @@ def _question(plan: DeployPlan, environment: str) -> str:
     return f"Roll back {environment} to {plan.target.id}?"
 
 
-def _act(
-    operation: Operation,
-    connections: Connections,
-    actions: Actions,
-    prepared: Preparation,
-    view: live.View,
-    began: float,
-) -> None:
-    inventory, plan, settings, say = operation.inventory, prepared.plan, prepared.settings, operation.say
-    judge = Judge(
-        prepared.inventory,
-        connections,
-        actions,
-        prepared.application,
-        plan,
-        settings,
-        since=began,
-        known=prepared.known,
-    )
-    started = unix_now()
-    with (
-        stoppable(view.say) as stopping,
-        operation.record(**prepared.entry()) as record,
-        prepared.known.recorded(record),
-    ):
-        progress = Progress(plan, view, record)
-        marker = left_out.Marker(prepared.inventory, connections, actions, plan, prepared.host_settings)
-        migrator = Migrator(plan, prepared.cluster, progress, marker, prepared.request.accept_data_loss)
-        undo = Undo(plan, prepared.cluster, judge, progress, marker, migrator)
-        rollout = Rollout(plan, settings, prepared.cluster, judge, progress, stopping, marker, migrator, undo)
-        try:
-            with view, judge.following(view.say, view.traffic, stopping):
-                rollout.run()
-        except PartialError:  # the release is live
-            _record(operation, connections, prepared)
-            raise
-        finally:
-            _draw(inventory, progress, judge, started)
-        if plan.is_first and not plan.skipped and prepared.application.queues and inventory.hosts("workers"):
-            wait_counted(WorkerCluster(inventory, connections, actions))  # or `status` reports an outage
-        with ThreadPoolExecutor(1) as background:
-            recorded = background.submit(_record, operation, connections, prepared)
-            is_renewed = plan.operation != DEPLOY or _renew(operation, connections, prepared)
-        recorded.result()
-        prune.here(store_of(inventory), prune.spared(plan), settings.keep_releases, say)
-        rollout.require_working()  # last, when it has had the most requests
-    say(f"{_outcome(plan)} in {unix_now() - began:.0f} s.{progress.out_of_service()}")
-    if summary := judge.summary():
-        say(summary)
-    if not is_renewed:
-        raise certificates.not_renewed()
-
-
-def _record(operation: Operation, connections: Connections, prepared: Preparation) -> None:
-    """What is live: the release for a recovery, and the project's files for other checkouts."""
-    live_release.record(operation.inventory, connections, prepared.plan.target.id, operation.say)
-    if prepared.plan.operation == DEPLOY:
-        prepared.checkout.record(operation.name, operation.say)
-
-
-def _renew(operation: Operation, connections: Connections, prepared: Preparation) -> bool:
-    return certificates.renew(operation.inventory.cluster, connections, prepared.skipped, operation.say)
-
-
 def _outcome(plan: DeployPlan) -> str:
     release, hosts = plan.target.id, plural(len(plan.nodes), "host")
     if plan.operation == ROLLBACK:
@@ -183,16 +248,18 @@ def _outcome(plan: DeployPlan) -> str:
     return f"Restarted {release} on {hosts}" if plan.keeps_release else f"Deployed {release} to {hosts}"
 
 
-def _draw(inventory: Inventory, progress: Progress, judge: Judge, started: float) -> None:
-    plan, say = progress.plan, progress.say
+def _save_timeline(inventory: Inventory, rollout: Rollout) -> None:
+    plan, progress = rollout.plan, rollout.progress
     title = f"{inventory.environment_name}: {plan.operation} {plan.target.id}"
     folder = store_of(inventory) / prune.TIMELINES
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(started))
+        stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(progress.started_at))
         file = folder / f"{stamp}-{plan.operation}-{plan.target.id}.svg"
-        file.write_text(svg(title, progress.events, judge.seconds(), started, unix_now()))
+        file.write_text(
+            svg(title, progress.events, rollout.verifier.seconds(), progress.started_at, unix_now())
+        )
     except (OSError, Error) as error:
-        say(f"Could not write the timeline: {error}")
+        progress.say(f"Could not write the timeline: {error}")
     else:
-        say(f"Timeline: {file}")
+        progress.say(f"Timeline: {file}")

@@ -8,7 +8,7 @@ from bulkhead.config.environment import Environment
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.schema import problems_with
 from bulkhead.errors import SettingsError
-from bulkhead.operations.commands.deploy.judge.verdict import Bounds
+from bulkhead.operations.commands.deploy.verification.verdict import Bounds
 
 PREFIX = "deploy_"
 FIELDS = {name: field for name, field in Environment.model_fields.items() if name.startswith(PREFIX)}

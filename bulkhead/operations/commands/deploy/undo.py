@@ -8,12 +8,12 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, FailedError, HeldError, PartialError, RolledBackError
 from bulkhead.node.release.services import PARTS, POOLS
 from bulkhead.node.schema.plan import LIVE, PAUSE, READY, UNKNOWN, SchemaPlan
-from bulkhead.operations.commands.deploy import prune, schema_text
-from bulkhead.operations.commands.deploy.judge.judge import Judge
+from bulkhead.operations.commands.deploy import plan_text, prune
 from bulkhead.operations.commands.deploy.left_out import Marker
 from bulkhead.operations.commands.deploy.migrate import Migrator, PauseError
 from bulkhead.operations.commands.deploy.plan import DeployPlan
 from bulkhead.operations.commands.deploy.progress import Progress
+from bulkhead.operations.commands.deploy.verification.verifier import Verifier
 from bulkhead.operations.tiers.application.cluster import DeployCluster
 
 KEEP_ALL = 10**6  # releases
@@ -23,14 +23,14 @@ KEEP_ALL = 10**6  # releases
 class Undo:
     plan: DeployPlan
     cluster: DeployCluster
-    judge: Judge
+    verifier: Verifier
     progress: Progress
     mark_left_out: Marker
     migrator: Migrator
 
     def details(self, *, is_live: bool = True) -> str:
         """The last lines of every error."""
-        progress, summary = self.progress, self.judge.summary()
+        progress, summary = self.progress, self.verifier.summary()
         hosts = progress.not_rolled_back() + progress.out_of_service(is_live=is_live)
         return f"{hosts}\n  {summary}" if summary else hosts
 
@@ -55,7 +55,7 @@ class Undo:
         """The pause has failed before the new release served."""
         progress = self.progress
         failed = error.message + progress.failures()
-        self._undo(self._touched(), failed)
+        self._undo(self._affected_hosts(), failed)
         raise FailedError(
             f"{failed}\n  No host was switched.{self.details(is_live=False)}",
             hint=f"Fix the cause, then run: {progress.retry}",
@@ -65,7 +65,7 @@ class Undo:
         progress, outcome = self.progress, "This command has switched no host."
         stopped = f"Stopped (Ctrl-C) at step {progress.step} of {self.plan.steps}."
         if progress.started:
-            self._undo(self._touched(), stopped)
+            self._undo(self._affected_hosts(), stopped)
             outcome = "The switch was undone." if self.plan.is_reversible else "The switch is unfinished."
         raise CancelledError(
             f"{stopped} {outcome}{progress.failures()}{self.details(is_live=False)}",
@@ -73,9 +73,9 @@ class Undo:
         ) from None
 
     def _roll_back(self, failed: str) -> NoReturn:
-        progress, hosts = self.progress, self._touched()
+        progress, hosts = self.progress, self._affected_hosts()
         self._undo(hosts, failed, announces=True)
-        failing = [f"\n  The restored release fails too: {line}" for line in self.judge.still_failing()]
+        failing = [f"\n  The restored release fails too: {line}" for line in self.verifier.still_failing()]
         if failing or progress.not_rolled_back():
             raise FailedError(
                 f"{failed}{''.join(failing)}{self.details(is_live=False)}",
@@ -102,14 +102,14 @@ class Undo:
             hint=f"To continue: {progress.resume}{progress.or_roll_back}",
         )
 
-    def _stay(self, failed: str, schema: SchemaPlan) -> NoReturn:
+    def _keep_new_release(self, failed: str, schema: SchemaPlan) -> NoReturn:
         """The previous release cannot return, so the new one serves if it can."""
         plan, progress, release = self.plan, self.progress, self.plan.target.id
-        why = schema_text.indented([*schema.losses, *schema.slow] if schema.way == PAUSE else schema.reasons)
+        why = plan_text.indented([*schema.losses, *schema.slow] if schema.way == PAUSE else schema.reasons)
         failed = "\n".join([failed, f"  Release {plan.previous} does not fit the schema any more:", *why])
         choices = [f"deploy a fix: {progress.command('deploy')}"]
         if schema.way in (PAUSE, LIVE):
-            rollback = progress.command("rollback", str(plan.previous), *schema_text.consents(schema))
+            rollback = progress.command("rollback", str(plan.previous), *plan_text.consents(schema))
             choices.append(f"roll back at that cost: {rollback}")
         if restore := self.migrator.restore_command:
             choices.append(f"discard every write since the migration: {restore}, then roll back")
@@ -128,7 +128,7 @@ class Undo:
                 hint=hint,
             ) from None
         self.migrator.end_pause()
-        self.judge.stop_steering()
+        self.verifier.stop_steering()
         progress.reasons(self.cluster.flip(hosts, release, *PARTS))
         progress.reasons(self.cluster.finish(hosts, release, KEEP_ALL, prune.spared(plan)))
         progress.left_out = self.mark_left_out(release, set(progress.failed) - set(hosts))
@@ -143,15 +143,15 @@ class Undo:
         else:
             self._revert(hosts)
 
-    def _touched(self) -> list[str]:
+    def _affected_hosts(self) -> list[str]:
         return list(dict.fromkeys((*self.progress.started, *self.plan.switched_earlier)))
 
     def _undo(self, hosts: Sequence[str], failed: str, *, announces: bool = False) -> None:
         """Raises an error that starts with `failed` if the hosts cannot return."""
         plan, progress, migrator = self.plan, self.progress, self.migrator
         schema = migrator.for_previous_release()
-        if schema.way not in (READY, UNKNOWN, LIVE, PAUSE) or schema_text.consents(schema):
-            self._stay(failed, schema)
+        if schema.way not in (READY, UNKNOWN, LIVE, PAUSE) or plan_text.consents(schema):
+            self._keep_new_release(failed, schema)
         if announces:
             progress.write("rolling back", nodes=hosts)
             progress.say(f"Rolling back {listed(hosts)}")
@@ -159,7 +159,7 @@ class Undo:
             try:
                 migrator.migrate_back(plan.previous, schema)
             except PauseError as error:
-                self._stay(failed, SchemaPlan(UNKNOWN, [error.message]))
+                self._keep_new_release(failed, SchemaPlan(UNKNOWN, [error.message]))
         if plan.previous and migrator.is_holding:  # the revert reports its failures
             migrator.reopen(plan.previous, [host for host in hosts if plan.fallback(host) == plan.previous])
         migrator.end_pause()
@@ -173,10 +173,10 @@ class Undo:
         fallbacks = {host: self.plan.fallback(host) for host in hosts}
         serving = {host: release for host, release in fallbacks.items() if host in progress.switched}
         failures = progress.reasons(self.cluster.revert(serving, [POOLS]))
-        self.judge.switched_back(hosts)
+        self.verifier.switched_back(hosts)
         others = {host: release for host, release in fallbacks.items() if host not in failures}
         failures |= progress.reasons(self.cluster.revert(others, PARTS))
-        self.judge.stop_steering()
+        self.verifier.stop_steering()
         progress.stranded |= failures
         progress.started = [host for host in progress.started if host not in hosts]
         progress.switched = [host for host in progress.switched if host not in hosts]

@@ -43,7 +43,7 @@ def _operations(report: Mapping[str, Any], suffix: str = "") -> Operations:
         holder=str(held.holder) if held else None,
         last=history.operation(last, running=running) if last else None,
         again=history.again(last) if last else "",
-        left=history.left_by(history.of_application(operations, suffix)),
+        left=history.last_rollout(history.of_application(operations, suffix)),
         departures=history.departures(operations),
         in_rollout=running
         and last is not None

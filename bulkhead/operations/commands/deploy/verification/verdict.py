@@ -38,7 +38,7 @@ class Verdict:
     is_slow: bool = False  # only its latency is worse
 
 
-def judge(
+def compare(
     new: Sequence[Request],
     before: Sequence[Request],
     bounds: Bounds,

@@ -9,7 +9,7 @@ from operator import not_
 from bulkhead.config.inventory import Inventory
 from bulkhead.node.application import health
 from bulkhead.node.waiting import poll_until
-from bulkhead.operations.commands.deploy.judge.background import in_background
+from bulkhead.operations.commands.deploy.verification.background import in_background
 from bulkhead.operations.releases.store.local import RELEASE_ID
 from bulkhead.status.outside import Connection, ask, client_context, operator_headers, public_name
 

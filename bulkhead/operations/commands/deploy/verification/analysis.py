@@ -9,11 +9,11 @@ from typing import Any
 
 from bulkhead.cluster.traffic import Request, unix_now
 from bulkhead.errors import FATAL, FailedError
-from bulkhead.operations.commands.deploy.judge.background import in_background
-from bulkhead.operations.commands.deploy.judge.requests import RequestLog
-from bulkhead.operations.commands.deploy.judge.tasks import TaskLog
-from bulkhead.operations.commands.deploy.judge.verdict import Verdict, judge
 from bulkhead.operations.commands.deploy.settings import Settings
+from bulkhead.operations.commands.deploy.verification.background import in_background
+from bulkhead.operations.commands.deploy.verification.requests import RequestLog
+from bulkhead.operations.commands.deploy.verification.tasks import TaskLog
+from bulkhead.operations.commands.deploy.verification.verdict import Verdict, compare
 from bulkhead.operations.skeleton.stop import StoppedError
 from bulkhead.operations.tiers.app_servers.pools import Balancers, ServerPool, serving
 from bulkhead.operations.tiers.application.probes import ServerProbes
@@ -166,7 +166,7 @@ class Analysis:
         def of(hosts: set[str]) -> Verdict:
             requests = [request for request in new if request.server in hosts]
             retried = sum(self._retried[pool, host] for host in hosts)
-            return replace(judge(requests, before, bounds, retried, timed), requests=len(requests))
+            return replace(compare(requests, before, bounds, retried, timed), requests=len(requests))
 
         overall, own = of(set(log.switched)), of(set(batch))
         is_thin = own.kind == "inconclusive" and overall.kind == "good" and not self._settings.bake_ends_early
@@ -197,7 +197,7 @@ class Analysis:
             raise
         except FailedError as error:
             return Verdict("inconclusive", error.message)
-        verdict = judge(
+        verdict = compare(
             [request for request in requests if request.server in tested],
             [request for request in self._log.baseline if request.pool == pool.name],
             bounds,

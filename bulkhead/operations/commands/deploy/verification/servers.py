@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from bulkhead.config.description.checks import Checks
 from bulkhead.errors import FATAL, FailedError
-from bulkhead.operations.commands.deploy.judge.visit import Pages, load_patiently, regressions
+from bulkhead.operations.commands.deploy.verification.visit import Pages, load_patiently, regressions
 from bulkhead.operations.tiers.application.probes import ServerProbes
 
 

@@ -1,4 +1,4 @@
-"""The judge of a deploy, on a simulated site."""
+"""The verifier of a deploy, on a simulated site."""
 
 import itertools
 import random
@@ -10,8 +10,8 @@ from simulated_site import APPLICATION, NEW, OLD, Site
 
 from bulkhead.cluster.traffic import unix_now
 from bulkhead.node.load_balancers.browser import LOOP
-from bulkhead.operations.commands.deploy.judge import outside
-from bulkhead.operations.commands.deploy.judge.analysis import retries
+from bulkhead.operations.commands.deploy.verification import outside
+from bulkhead.operations.commands.deploy.verification.analysis import retries
 from bulkhead.operations.skeleton.stop import StoppedError
 from bulkhead.operations.tiers.app_servers.pools import ServerPool
 
@@ -37,12 +37,12 @@ def on_new_release(fails):
 @pytest.mark.parametrize(("rate", "canary", "total"), [(1, 10, 30), (4, 40, 90), (40, 50, 100)])
 def test_watch_ends_with_the_requests_of_a_full_watch_of_each_batch(site_with, rate, canary, total):
     site = site_with(rate)
-    judge = site.judge()
-    assert site.roll_out(judge) == site.still_failing == []
+    verifier = site.verifier()
+    assert site.roll_out(verifier) == site.still_failing == []
     assert site.served["app1"] >= canary
     assert total <= site.served.total() <= total + 2 * rate
     assert min(site.served.values()) >= 3 * min(rate, 4)
-    count, text = judge.summary().split(maxsplit=1)
+    count, text = verifier.summary().split(maxsplit=1)
     assert int(count) == pytest.approx(site.served.total(), abs=2)  # some were in progress at a switch
     assert text == "requests reached the new release; none failed."
     assert site.polls <= site.watched + 10
@@ -126,19 +126,21 @@ def test_errors_of_all_batches_add_up(site_with):
 
 def test_new_errors_of_the_old_release_excuse_nothing(site_with):
     site = site_with(4)
-    judge = site.judge()
+    verifier = site.verifier()
     site.fails = every(4)  # as after a migration
-    assert "baseline: 0 of" in site.roll_out(judge)[0]
+    assert "baseline: 0 of" in site.roll_out(verifier)[0]
     assert "pool web" in site.still_failing[0]
-    assert f" {site.failures} requests failed since the command started" in judge.summary()
+    assert f" {site.failures} requests failed since the command started" in verifier.summary()
 
 
 def test_errors_of_the_old_release_are_counted_but_do_not_fail_the_new_one(site_with):
     site = site_with(4)
-    judge = site.judge()
+    verifier = site.verifier()
     site.fails = lambda _host, release: release == OLD
-    assert site.roll_out(judge) == site.still_failing == []
-    assert f" {site.failures} requests failed since the command started, none of them on" in judge.summary()
+    assert site.roll_out(verifier) == site.still_failing == []
+    assert (
+        f" {site.failures} requests failed since the command started, none of them on" in verifier.summary()
+    )
 
 
 def test_errors_from_before_the_deploy_cause_no_rollback_but_are_reported(site_with):
@@ -150,11 +152,11 @@ def test_errors_from_before_the_deploy_cause_no_rollback_but_are_reported(site_w
 
 def test_errors_of_a_server_that_never_passed_its_checks_are_those_of_the_new_release(site_with):
     site = site_with(3)
-    judge, since = site.judge(), unix_now()
+    verifier, since = site.verifier(), unix_now()
     site.fails = lambda host, _release: host == "app1"
     site.sleep(4)
-    judge.switched([], since, failed=["app1"])
-    assert "4 requests failed since the command started, 4 of them on the new release" in judge.summary()
+    verifier.switched([], since, failed=["app1"])
+    assert "4 requests failed since the command started, 4 of them on the new release" in verifier.summary()
 
 
 def test_single_error_fails_nothing(site_with):
@@ -201,10 +203,10 @@ def test_server_that_leaves_its_pool_fails(site_with):
 
 def test_change_of_settings_is_judged_although_the_release_is_the_same(site_with):
     site = site_with(4)
-    judge = site.judge(target=OLD)
+    verifier = site.verifier(target=OLD)
     site.fails = lambda host, _release: host in site.switched
     site.switched = []
-    assert site.roll_out(judge)
+    assert site.roll_out(verifier)
     assert site.switched == ["app1"]
 
 
@@ -278,25 +280,25 @@ def test_tasks_are_judged_without_load_balancers(site_with):
 
 def test_deploy_without_load_balancers_or_workers(site_with):
     site = site_with(0, balancers=())
-    judge = site.judge()
-    assert site.roll_out(judge) == site.still_failing == judge.seconds() == []
-    assert judge.summary() == ""
+    verifier = site.verifier()
+    assert site.roll_out(verifier) == site.still_failing == verifier.seconds() == []
+    assert verifier.summary() == ""
 
 
 def test_dead_load_balancer_is_named(site_with):
     site = site_with(4)
     site.dead = {"lb1"}
-    judge = site.judge()
-    assert site.roll_out(judge) == []
-    assert "lb1" in judge.summary()
+    verifier = site.verifier()
+    assert site.roll_out(verifier) == []
+    assert "lb1" in verifier.summary()
 
 
 def test_errors_of_another_application_are_ignored(site_with):
     site = site_with(4)
     site.requests += [[1e12, "blog.web", "app1", 500, 5, "--"]] * 50
-    judge = site.judge()
-    assert site.roll_out(judge) == site.still_failing == []
-    assert "none failed" in judge.summary()
+    verifier = site.verifier()
+    assert site.roll_out(verifier) == site.still_failing == []
+    assert "none failed" in verifier.summary()
 
 
 def test_additional_application_is_judged_by_its_own_pools(site_with, monkeypatch):
@@ -308,10 +310,10 @@ def test_additional_application_is_judged_by_its_own_pools(site_with, monkeypatc
 
 def test_errors_before_the_first_release_are_not_counted(site_with):
     site = site_with(1, release=None)
-    judge = site.judge()
-    assert site.roll_out(judge) == site.still_failing == []
+    verifier = site.verifier()
+    assert site.roll_out(verifier) == site.still_failing == []
     assert site.failures
-    assert "failed since" not in judge.summary()
+    assert "failed since" not in verifier.summary()
 
 
 @pytest.mark.parametrize(("failing", "is_reported"), [(OLD, True), (NEW, False)])
@@ -324,8 +326,8 @@ def test_rollback_reports_whether_the_restored_release_fails(site_with, failing,
 
 def test_summary_does_not_hide_that_the_new_release_gives_404(site_with):
     site = site_with(4)
-    judge = site.judge()
-    site.roll_out(judge)
+    verifier = site.verifier()
+    site.roll_out(verifier)
     site.requests += [[site.requests[-1][0], site.pool, "app1", 404, 5, "--"]] * 50
-    judge.still_failing()
-    assert judge.summary().endswith(", and 50 of them got 404.")
+    verifier.still_failing()
+    assert verifier.summary().endswith(", and 50 of them got 404.")

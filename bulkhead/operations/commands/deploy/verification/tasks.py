@@ -5,7 +5,7 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 
 from bulkhead.cluster.traffic import Task, TaskRuns, unix_now
-from bulkhead.operations.commands.deploy.judge.verdict import CHANCE, LEAST_ERRORS, Verdict, tail
+from bulkhead.operations.commands.deploy.verification.verdict import CHANCE, LEAST_ERRORS, Verdict, tail
 
 BASELINE_SECONDS = 900  # long, so that it has the periodic tasks that always fail
 # Above a task's earlier error rate. More than for requests, because many tasks depend on other services.

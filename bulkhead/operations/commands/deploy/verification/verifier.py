@@ -11,16 +11,16 @@ from bulkhead.cluster.traffic import Second, TaskRuns, Traffic, per_second, unix
 from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
-from bulkhead.operations.commands.deploy.judge import outside, visit
-from bulkhead.operations.commands.deploy.judge.analysis import POLL_SECONDS, TASKS, Analysis
-from bulkhead.operations.commands.deploy.judge.background import in_background
-from bulkhead.operations.commands.deploy.judge.requests import RequestLog
-from bulkhead.operations.commands.deploy.judge.servers import ServerChecks
-from bulkhead.operations.commands.deploy.judge.steering import MAX_REQUESTS_PER_SECOND, Steering
-from bulkhead.operations.commands.deploy.judge.tasks import TaskLog
-from bulkhead.operations.commands.deploy.judge.verdict import judge
 from bulkhead.operations.commands.deploy.plan import DEPLOY, DeployPlan
 from bulkhead.operations.commands.deploy.settings import Settings
+from bulkhead.operations.commands.deploy.verification import outside, visit
+from bulkhead.operations.commands.deploy.verification.analysis import POLL_SECONDS, TASKS, Analysis
+from bulkhead.operations.commands.deploy.verification.background import in_background
+from bulkhead.operations.commands.deploy.verification.requests import RequestLog
+from bulkhead.operations.commands.deploy.verification.servers import ServerChecks
+from bulkhead.operations.commands.deploy.verification.steering import MAX_REQUESTS_PER_SECOND, Steering
+from bulkhead.operations.commands.deploy.verification.tasks import TaskLog
+from bulkhead.operations.commands.deploy.verification.verdict import compare
 from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.tiers.app_servers.pools import ask_balancers, pools_of, serving
 from bulkhead.operations.tiers.application.probes import ServerProbes
@@ -30,7 +30,7 @@ RESTORED_SECONDS = 3  # a restored release has had no watch, so it gets users' r
 AFTER_ERROR_SECONDS = 15
 
 
-class Judge:
+class Verifier:
     """Create it before the migration, because it records what worked until then.
 
     `since`: unix_now() when the command started.
@@ -59,7 +59,7 @@ class Judge:
 
         balancers, nodes = inventory.hosts("load_balancers"), plan.nodes.items()
         self._pools = pools_of(application) if balancers else ()
-        self._servers = [host for host, node in nodes if node.has_pools and host not in plan.held]
+        self._servers = [host for host, node in nodes if node.has_pools and host not in plan.drained]
         self._workers = [host for host, node in nodes if node.has_queues and application.queues]
         traffic, probes = Traffic(inventory, connections), ServerProbes(inventory, connections, application)
         runs = TaskRuns([*map(inventory.host, self._workers)], connections, application.footprint.suffix)
@@ -229,7 +229,7 @@ class Judge:
 
     def verify(self, servers: Collection[str]) -> list[str]:
         """Returns the problems of each server, of each public address, and of the pages."""
-        plan, servers = self._plan, [host for host in servers if host not in self._plan.held]
+        plan, servers = self._plan, [host for host in servers if host not in self._plan.drained]
         checks = {host: self._checks.get(host) or self._check(host) for host in servers if self._pools}
         self.stop_steering()
         public = in_background(
@@ -264,7 +264,7 @@ class Judge:
         while pools:
             rates, recent = log.rates(), [request for request in log.requests if request.started > since]
             verdicts = {
-                pool: judge([r for r in recent if r.pool == pool], (), bounds) for pool in sorted(pools)
+                pool: compare([r for r in recent if r.pool == pool], (), bounds) for pool in sorted(pools)
             }
             if problems := [f"pool {pool}: {v.summary}" for pool, v in verdicts.items() if v.kind == "worse"]:
                 return problems
