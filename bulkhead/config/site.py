@@ -1,12 +1,11 @@
 """What stands in front of the site: a login, and the page of maintenance mode."""
 
-import codecs
-
 from pydantic import Field
 
 from bulkhead.config.description.forms import UrlPath
 from bulkhead.config.places import project
 from bulkhead.config.schema import Model, Name
+from bulkhead.config.text_file import decode
 
 LOGIN_VARIABLE = "site_password"
 MAX_PAGE_BYTES = 30_000  # with its headers, it must fit HAProxy's tune.bufsize
@@ -25,9 +24,7 @@ def project_page(name: str) -> str:
     """The text of an HTML file in the project. Raises ValueError if HAProxy cannot serve it."""
     path = project() / name
     try:
-        content = path.read_bytes()
-        is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        text = content.decode("utf-16" if is_wide else "utf-8-sig")
+        text = decode(path.read_bytes())
     except OSError as error:
         raise ValueError(f"cannot read {path}: {error.strerror}") from None
     except UnicodeDecodeError:

@@ -1,7 +1,6 @@
 """The files of a project, as text and as parsed Python."""
 
 import ast
-import codecs
 import fnmatch
 import os
 import re
@@ -10,6 +9,8 @@ import warnings
 from collections.abc import Iterator, Sequence
 from functools import cache
 from pathlib import Path, PurePosixPath
+
+from bulkhead.config.text_file import decode
 
 LARGEST_BYTES = 20_000_000  # a lock file can be large
 SKIPPED = {
@@ -53,10 +54,7 @@ class Tree:
             if path not in self.files or not full.resolve().is_relative_to(self.root) or not full.is_file():
                 return ""
             content = b"" if full.stat().st_size > LARGEST_BYTES else full.read_bytes()
-            encoding = (
-                "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
-            )
-            return re.sub("\r\n?", "\n", content.decode(encoding, errors="replace"))
+            return re.sub("\r\n?", "\n", decode(content, errors="replace"))
         except OSError:
             return ""
 

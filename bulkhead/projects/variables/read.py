@@ -1,10 +1,10 @@
 """Recognises the form in which a site's variables were exported, and reads it. No message shows a value."""
 
-import codecs
 import json
 import re
 import textwrap
 
+from bulkhead.config.text_file import decode
 from bulkhead.errors import SettingsError
 from bulkhead.projects.variables import env_file
 
@@ -55,10 +55,8 @@ def _has_content(line: str) -> bool:
 
 
 def _decoded(content: bytes, source: str) -> str:
-    """Windows PowerShell redirects output in UTF-16."""
-    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     try:
-        return content.decode("utf-16" if is_wide else "utf-8-sig")
+        return decode(content)
     except UnicodeDecodeError as error:
         line = content.count(b"\n", 0, error.start) + 1
         raise SettingsError(f"{source}, line {line}, is not in UTF-8.", hint="Save it as UTF-8.") from None

@@ -32,6 +32,12 @@ def refusal(root, directory="", given=None):
     return str(refused.value)
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+def test_requirements_with_a_byte_order_mark(tmp_path, encoding):
+    (tmp_path / "requirements.txt").write_bytes(f"\ufeffdjango==5.2.1 {HASH}  # é\r\n".encode(encoding))
+    assert lock(tmp_path) == [f"django==5.2.1 {HASH}"]
+
+
 def test_hashed_requirements_are_the_lock(tmp_path):
     """With continued lines, comments, included files, a package of the source and one from Git."""
     text = f"""

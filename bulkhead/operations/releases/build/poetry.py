@@ -1,4 +1,4 @@
-"""Reads poetry.lock, of Poetry 1 and 2, without Poetry."""
+"""Reads poetry.lock, of Poetry 1 and 2, without Poetry (ADR 57)."""
 
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -4,7 +4,6 @@ A lock is text with one requirement per line: a package with hashes, a Git commi
 source. Its paths are relative to the source's root.
 """
 
-import codecs
 import os
 import re
 import tomllib
@@ -15,6 +14,7 @@ from typing import Any
 
 from packaging.utils import canonicalize_name
 
+from bulkhead.config.text_file import decode
 from bulkhead.errors import SettingsError
 from bulkhead.operations.releases.build import extras, indexes, poetry, uv
 from bulkhead.operations.releases.build.source import NEVER_SOURCE, Source, read_toml
@@ -245,7 +245,7 @@ def _lines(file: Path, source: Source, files: dict[Path, None]) -> Iterator[tupl
     if file in files:
         return
     files[file] = None
-    text = re.sub(r"\\\r?\n", " ", _decoded(file.read_bytes()))
+    text = re.sub(r"\\\r?\n", " ", decode(file.read_bytes(), errors="surrogateescape"))
     for line in (" ".join(raw.split()) for raw in COMMENT.sub("", text).splitlines()):
         included = INCLUDED.fullmatch(line)
         if included and "://" not in included["file"]:
@@ -263,13 +263,6 @@ def _lines(file: Path, source: Source, files: dict[Path, None]) -> Iterator[tupl
                 yield from inner
         elif line and line != "--require-hashes":
             yield line, file.parent
-
-
-def _decoded(content: bytes) -> str:
-    """PowerShell writes UTF-16."""
-    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return content.decode("utf-16")
-    return content.decode("utf-8-sig", errors="surrogateescape")
 
 
 def _normalized(line: str, base: Path, source: Source) -> str:
