@@ -97,7 +97,7 @@ class DatabaseHost:
         monkeypatch.setattr(
             fill_hosts.Probe, "run", lambda probe, *_, secrets, **__: self.probe(probe.name, secrets)
         )
-        monkeypatch.setattr(fill_hosts, "RealDatabases", lambda *_: SimpleNamespace(leader=lambda: HOST.name))
+        monkeypatch.setattr(fill_hosts, "Databases", lambda *_: SimpleNamespace(leader=lambda: HOST.name))
         inventory: Any = SimpleNamespace(
             application={"name": "shop"},
             environment_name="production",

@@ -2,6 +2,7 @@
 each other. The secrets file records the stage, and a stage ends only with a successful converge."""
 
 from collections.abc import Callable
+from pathlib import Path
 
 from bulkhead.cluster.connections import Connections, answers_of
 from bulkhead.config import secrets
@@ -21,6 +22,24 @@ STAGES = ("all hosts trust a new CA too", "it signs their certificates", "they s
 
 def replace(operation: Operation, converge: Callable[[], None]) -> None:
     inventory, path = operation.inventory, secrets_path()[0]
+    _require_own_ca(inventory, path)
+    is_started = bool(SecretsFile.at(path).values.get(SECOND_CERTIFICATE))
+    if not _confirm(operation, is_started=is_started):
+        return
+    if not is_started:
+        _add_new_ca(path, inventory.environment_name)
+    if SecretsFile.at(path).values.get(SECOND_KEY):
+        _run_stage(operation, converge, 1, operation.command)
+        _sign_with_new_ca(path)
+    _run_stage(operation, converge, 2, operation.command)
+    _save(path, {SECOND_CERTIFICATE: ""})
+    _run_stage(operation, converge, 3, "bulkhead converge")
+    operation.say(
+        f"Replaced the CA. Commit {path} now: a converge with the old file would break the cluster."
+    )
+
+
+def _require_own_ca(inventory: Inventory, path: Path) -> None:
     values = SecretsFile.at(path).values
     is_in_file = all(
         in_clear(values.get(name, "")) == inventory.variables.get(name) for name in (KEY, CERTIFICATE)
@@ -30,49 +49,43 @@ def replace(operation: Operation, converge: Callable[[], None]) -> None:
             f"The CA in {path} does not sign the certificates of all hosts.",
             hint="Replace your own CA by hand: docs/certificates.md",
         )
-    operation.say(f"Replace the CA of {inventory.environment_name}, with one converge for each stage:")
+
+
+def _confirm(operation: Operation, *, is_started: bool) -> bool:
+    environment = operation.inventory.environment_name
+    operation.say(f"Replace the CA of {environment}, with one converge for each stage:")
     for number, stage in enumerate(STAGES, 1):
         operation.say(f"  {number}. {stage}")
-    if not operation.confirm(
-        "Continue the replacement?" if values.get(SECOND_CERTIFICATE) else "Replace it?"
-    ):
-        return
+    return operation.confirm("Continue the replacement?" if is_started else "Replace it?")
 
-    def save(changes: dict[str, str]) -> None:
-        file = SecretsFile.at(path)
-        file.completed(file.values | changes, vault=False).save()
-        values.update(changes)
 
-    def apply(stage: int, command: str) -> None:
-        operation.say(f"Stage {stage} of {len(STAGES)}: {STAGES[stage - 1]}")
-        hint = f"The old CA is still trusted. To continue, run: {command}"
-        try:
-            converge()
-            _require_reloaded(inventory)
-        except KeyboardInterrupt:
-            raise CancelledError("Interrupted.", hint=hint) from None
-        except Error as error:
-            error.hint = hint
-            raise
+def _add_new_ca(path: Path, environment: str) -> None:
+    key = secrets.authority_key()
+    _save(path, {SECOND_KEY: key, SECOND_CERTIFICATE: secrets.authority_certificate(key, environment)})
 
-    if not values.get(SECOND_CERTIFICATE):
-        key = secrets.authority_key()
-        save(
-            {
-                SECOND_KEY: key,
-                SECOND_CERTIFICATE: secrets.authority_certificate(key, inventory.environment_name),
-            }
-        )
-    if values.get(SECOND_KEY):
-        apply(1, operation.command)
-        new = {KEY: values[SECOND_KEY], CERTIFICATE: values[SECOND_CERTIFICATE]}
-        save({**new, SECOND_KEY: "", SECOND_CERTIFICATE: values[CERTIFICATE]})
-    apply(2, operation.command)
-    save({SECOND_CERTIFICATE: ""})
-    apply(3, "bulkhead converge")
-    operation.say(
-        f"Replaced the CA. Commit {path} now: a converge with the old file would break the cluster."
-    )
+
+def _sign_with_new_ca(path: Path) -> None:
+    values = SecretsFile.at(path).values
+    new = {KEY: values[SECOND_KEY], CERTIFICATE: values[SECOND_CERTIFICATE]}
+    _save(path, {**new, SECOND_KEY: "", SECOND_CERTIFICATE: values[CERTIFICATE]})
+
+
+def _save(path: Path, changes: dict[str, str]) -> None:
+    file = SecretsFile.at(path)
+    file.completed(file.values | changes, vault=False).save()
+
+
+def _run_stage(operation: Operation, converge: Callable[[], None], stage: int, next_command: str) -> None:
+    operation.say(f"Stage {stage} of {len(STAGES)}: {STAGES[stage - 1]}")
+    hint = f"The old CA is still trusted. To continue, run: {next_command}"
+    try:
+        converge()
+        _require_reloaded(operation.inventory)
+    except KeyboardInterrupt:
+        raise CancelledError("Interrupted.", hint=hint) from None
+    except Error as error:
+        error.hint = hint
+        raise
 
 
 def _require_reloaded(inventory: Inventory) -> None:

@@ -30,7 +30,7 @@ from bulkhead.operations.skeleton.moment import LATEST, Moment, parse_target
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases import stored
 from bulkhead.operations.tiers.databases.restore import clients, history
-from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import Databases
 from bulkhead.operations.tiers.load_balancers import move
 from bulkhead.status import facts
 from bulkhead.status.tiers.databases.backups import KEY, has_place
@@ -142,7 +142,8 @@ class Recovery:
         if interrupted is not None and interrupted.open:
             if not interrupted.plan.recovers:
                 raise RefusedError(
-                    f"A restore was interrupted: {interrupted.stands}.", hint=restore.ways_on(interrupted)
+                    f"A restore was interrupted: {interrupted.summary}.",
+                    hint=restore.next_commands(interrupted),
                 )
             return self._restore(restore.RestoreRequest(resume=True))
         if not with_data:
@@ -158,7 +159,7 @@ class Recovery:
 
     def _holds_backed_up_database(self, with_data: list[str]) -> bool:
         """False if the database is not the one in the backups. Refuses if it has no primary."""
-        databases = RealDatabases(self._inventory, self._connections, Actions(self._connections, None))
+        databases = Databases(self._inventory, self._connections, Actions(self._connections, None))
         primary = databases.leader()
         if primary is None:
             raise RefusedError(

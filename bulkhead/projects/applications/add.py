@@ -2,9 +2,9 @@
 
 import contextlib
 import os
-import re
 import textwrap
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +28,17 @@ from bulkhead.projects.inspection.overlay import DIRECTORY as OVERLAY
 from bulkhead.projects.new.options import domains
 
 
+@dataclass(frozen=True)
+class Draft:
+    """The new application, before it is written."""
+
+    name: str
+    text: str  # its entry, as YAML with comments
+    description: Mapping[str, Any]
+    overlay: Mapping[Path, str] = field(default_factory=dict)
+    copy_of: str | None = None
+
+
 def operate(
     where: str, *, domain: str | None, name: str | None, ref: str | None, directory: str | None
 ) -> None:
@@ -37,40 +48,76 @@ def operate(
         )
     public_names, before, (vault, is_lab) = domains(domain), load(), secrets_path()
     file = defining(VARIABLE) or vault.with_name(f"{VARIABLE}.yml")
-    entries, files = YamlFile(file), {}
-    if is_copy := where in before.application_names:
-        if ref or directory:
-            raise SettingsError(f"A copy has the source of {where}.", hint="Omit --ref and --directory.")
-        name, described = name or f"{where}_staging", before.for_application(where).application
-        text = _copy(before, where, entries)
-        text += f"{layout.SITE_LOGIN}\n"
-        text += f"database_copy_from: [{where}]  # lets `db.copy` replace its data\n"
+    entries = YamlFile(file)
+    if where not in before.application_names:
+        draft = _draft_from_source(before, where, name, public_names[0], ref=ref, directory=directory)
+    elif ref or directory:
+        raise SettingsError(f"A copy has the source of {where}.", hint="Omit --ref and --directory.")
     else:
-        inspected = inspection.files_for(places.project(), where, ref=ref, directory=directory)
-        text = inspected[inspection.FILE].removeprefix("---\n")
-        described = yaml.safe_load(text)["application"]
-        is_usable = not name_problem(described["name"], before.application_name)
-        name = name or str(described["name"] if is_usable else public_names[0].partition(".")[0])
-        text = text.replace(f"  overlay: {OVERLAY}\n", f"  overlay: {OVERLAY}-{name}\n")
-        for source in filter(re.compile(f"{OVERLAY}/").match, inspected):
-            files[places.project() / source.replace(OVERLAY, f"{OVERLAY}-{name}", 1)] = inspected[source]
-    slot = _free_slot(before, name)
-    if changed := [path for path in files if path.exists() and path.read_text() != files[path]]:
-        print(f"Keeping {listed(map(str, changed))}.")
-        files = {path: files[path] for path in files if path not in changed}
-    text = f"public_names: {layout.inline(public_names)}\n{text}"
-    text = f"slot: {slot}  # sets its user id and ports: never change it\n{text}"
-    if not before.variables.get(VARIABLE):
+        draft = _draft_copy(before, where, name, entries)
+    slot = _free_slot(before, draft.name)
+    overlay = _without_edited(draft.overlay)
+    _add_entry(entries, before, draft, slot, public_names)
+    groups = _missing_groups(before, draft.description)
+    hosts_file = _hosts_file(vault.parents[2] / "hosts.yml", before, groups)
+    _write({**overlay, file: entries.text, **hosts_file}, vault, is_lab=is_lab)
+    changes = _changes(before, load(), groups)
+    print(f"Added {draft.name} to {file}. Read its comments.", *changes, sep="\n", flush=True)
+    _preflight(draft.name)
+    _show_next_steps(before, draft, public_names)
+
+
+def _draft_from_source(
+    inventory: Inventory, where: str, name: str | None, domain: str, *, ref: str | None, directory: str | None
+) -> Draft:
+    inspected = inspection.files_for(places.project(), where, ref=ref, directory=directory)
+    text = inspected[inspection.FILE].removeprefix("---\n")
+    description = yaml.safe_load(text)["application"]
+    is_usable = not name_problem(description["name"], inventory.application_name)
+    name = name or str(description["name"] if is_usable else domain.partition(".")[0])
+    text = text.replace(f"  overlay: {OVERLAY}\n", f"  overlay: {OVERLAY}-{name}\n")
+    overlay = {
+        places.project() / path.replace(OVERLAY, f"{OVERLAY}-{name}", 1): content
+        for path, content in inspected.items()
+        if path.startswith(f"{OVERLAY}/")
+    }
+    return Draft(name, text, description, overlay)
+
+
+def _draft_copy(inventory: Inventory, original: str, name: str | None, entries: YamlFile) -> Draft:
+    description = inventory.for_application(original).application
+    text = _copy(inventory, original, entries)
+    text += f"{layout.SITE_LOGIN}\n"
+    text += f"database_copy_from: [{original}]  # lets `db.copy` replace its data\n"
+    return Draft(name or f"{original}_staging", text, description, copy_of=original)
+
+
+def _without_edited(files: Mapping[Path, str]) -> dict[Path, str]:
+    if edited := [path for path in files if path.exists() and path.read_text() != files[path]]:
+        print(f"Keeping {listed(map(str, edited))}.")
+    return {path: content for path, content in files.items() if path not in edited}
+
+
+def _add_entry(
+    entries: YamlFile, inventory: Inventory, draft: Draft, slot: int, public_names: list[str]
+) -> None:
+    name = draft.name
+    text = f"slot: {slot}  # sets its user id and ports: never change it\n"
+    text += f"public_names: {layout.inline(public_names)}\n{draft.text}"
+    if not inventory.variables.get(VARIABLE):
         entries.set(f"{VARIABLE}:  # docs/several-applications.md", VARIABLE)
     entries.set(f"{layout.inline([name])[1:-1]}:\n{textwrap.indent(text, '  ')}", VARIABLE, name)
     entries.set("", VARIABLE, name, "application", "name")
-    if not is_copy and "caches" not in layout.groups_for(described):
+    if draft.copy_of:
+        for pool in draft.description.get("pools", {}):
+            with contextlib.suppress(SettingsError):  # preflight names a port that is left
+                entries.set("", VARIABLE, name, "application", "pools", pool, "port")
+    elif "caches" not in layout.groups_for(draft.description):
         entries.set("cache: false", VARIABLE, name, "application", "cache")
-    for pool in described.get("pools", {}) if is_copy else ():
-        with contextlib.suppress(SettingsError):  # preflight names a port that is left
-            entries.set("", VARIABLE, name, "application", "pools", pool, "port")
-    groups = _missing_groups(before, described)
-    files |= {file: entries.text, **_hosts_file(vault.parents[2] / "hosts.yml", before, groups)}
+
+
+def _write(files: Mapping[Path, str], vault: Path, *, is_lab: bool) -> None:
+    """Also generates the application's secrets."""
     try:
         for path, content in files.items():
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -79,18 +126,22 @@ def operate(
         secrets.make(vault, vault=not is_lab)
     except OSError as error:
         raise SettingsError(f"Cannot write {error.filename}: {error.strerror}.") from None
-    print(
-        f"Added {name} to {file}. Read its comments.", *_changes(before, load(), groups), sep="\n", flush=True
-    )
+
+
+def _preflight(name: str) -> None:
     try:
         playbooks.check()
     except SettingsError as error:
         error.hint = f"Correct the entry of {name}, or delete it. Then run: bulkhead check"
         raise
+
+
+def _show_next_steps(before: Inventory, draft: Draft, public_names: list[str]) -> None:
+    command_line = CommandLine(draft.name)
     print(f"\nPoint DNS for {listed(public_names)} at {listed(before.public_addresses)}. Then run:")
-    print("  bulkhead converge", f"  {CommandLine(name)('deploy')}", sep="\n")
-    if is_copy:
-        print(f"  {CommandLine(name)('db.copy', '--from', where)}")
+    print("  bulkhead converge", f"  {command_line('deploy')}", sep="\n")
+    if draft.copy_of:
+        print(f"  {command_line('db.copy', '--from', draft.copy_of)}")
         print("Visitors need the user `team` and its site_password. See it: bulkhead secrets.edit")
     if not any(host.variables.get("acme_enabled") for host in before.hosts("load_balancers")):
         print(f"ACME is off, so give {listed(public_names)} a certificate (docs/certificates.md).")

@@ -14,7 +14,7 @@ from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import Databases
 from bulkhead.preflight.applications import name_problem
 from bulkhead.projects.applications.yaml_file import YamlFile, defining
 from bulkhead.terminal import screen
@@ -91,7 +91,7 @@ def _require_stopped(inventory: Inventory, connections: Connections, name: str) 
 
 
 def _parts(inventory: Inventory, connections: Connections, actions: Actions) -> list[tuple[str, Host]]:
-    if (primary := RealDatabases(inventory, connections, actions).leader()) is None:
+    if (primary := Databases(inventory, connections, actions).leader()) is None:
         raise RefusedError("PostgreSQL has no primary.", hint="See why: bulkhead status")
     return [
         ("database", inventory.host(primary)),

@@ -82,10 +82,10 @@ class Databases:
     def start(self, host: str) -> None:
         self._call("start", host)
 
-    def wait_until_it_leads(self, host: str) -> None:
+    def wait_until_primary(self, host: str) -> None:
         self._call("leads", host)
 
-    def clone(self, host: str) -> None:
+    def clone(self, host: str, **_options: bool) -> None:
         self._call("clone", host)
 
     def abandon(self, host: str) -> None:
@@ -94,7 +94,7 @@ class Databases:
     def leave_timeline(self, host: str, _id: str, timeline: int) -> None:
         self._call("leave timeline", str(timeline), host)
 
-    def wait_until_it_streams(self, host: str, _note: Callable[[str], None]) -> None:
+    def wait_until_streaming(self, host: str, _note: Callable[[str], None]) -> None:
         self._call("streams", host)
 
     def check_from_outside(self) -> str:

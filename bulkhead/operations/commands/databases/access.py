@@ -13,7 +13,7 @@ from bulkhead.cluster.patroni import as_application
 from bulkhead.cluster.relay import LIMIT_SECONDS
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import FailedError, RefusedError, SettingsError
-from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import Databases
 from bulkhead.status.units import byte_count
 
 AS_POSTGRES = "cd / && sudo -n -u postgres --"
@@ -21,7 +21,7 @@ PROGRESS_SECONDS = 10
 
 
 def _primary(inventory: Inventory, connections: Connections) -> Host:
-    name = RealDatabases(inventory, connections, Actions(connections, None)).leader()
+    name = Databases(inventory, connections, Actions(connections, None)).leader()
     if name is None:
         raise RefusedError("PostgreSQL has no primary.", hint="See why: bulkhead status")
     return inventory.host(name)

@@ -7,7 +7,8 @@ repeated.
 
 import secrets
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
@@ -27,7 +28,7 @@ from bulkhead.operations.skeleton.moment import END, moment_of
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases import stored
 from bulkhead.operations.tiers.databases.members import STATUS, require
-from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import Databases
 from bulkhead.operations.tiers.databases.restore.program import Order
 from bulkhead.status import facts, host_facts
 from bulkhead.status.host_facts import HostFacts
@@ -133,55 +134,81 @@ def lines(plan: PromotePlan, survey: Mapping[str, Any], environment: str) -> lis
 def operate(operation: Operation, connections: Connections, host: str) -> None:
     inventory = operation.inventory
     require(inventory, host)
-    everyone = list(inventory.everyone.values())
-    fence = fencing.read(connections, everyone)
-    if fence.of(inventory.host(host).node_address):
-        raise RefusedError(f"{host} is fenced: another host was promoted without it.", hint=STATUS)
-    disks = stored.survey(connections, everyone)
+    fence = _read_fence(inventory, connections, host)
+    disks = stored.survey(connections, list(inventory.everyone.values()))
     hosts = [*inventory.hosts("databases"), *inventory.hosts("load_balancers")]
     nodes = facts.probe_hosts(inventory, connections, hosts, patient=True)
-    survivor = nodes[host]
-    address = inventory.host(host).node_address
-    alone = bool(survivor.etcd and survivor.etcd.healthy) and all(
-        fence.of(member.address) for member in _other_members(Etcd(inventory, connections), address)
-    )
-    if alone and survivor.patroni and survivor.patroni.writable:
+    alone = _is_only_member(inventory, connections, nodes[host], fence)
+    if alone and (patroni := nodes[host].patroni) and patroni.writable:
         operation.has_nothing_to_do(f"{host} is already the primary. Nothing was changed.", host=host)
         return
     plan = make_plan(inventory, host, disks, nodes, alone=alone)
-    databases = RealDatabases(inventory, connections, Actions(connections, None))
-    survey = databases.survey(host)
-    for line in lines(plan, survey, inventory.environment_name):
-        operation.say(line)
-    if not operation.confirm(
-        "Are the other database hosts permanently lost?", answer=inventory.environment_name
-    ):
+    unlocked = Databases(inventory, connections, Actions(connections, None))
+    if not _confirm(operation, plan, unlocked.survey(host)):
         return
     steps = screen.Steps(5)
-    again = f"To continue, run: {operation.command}"
-    try:
+    with _resumable(operation):
         with operation.record(host=host, fenced=list(plan.fenced)):  # in the local ledger: etcd is down
             _isolate(operation, connections, plan, fence, steps)
             steps.step("stop PostgreSQL, and restart etcd with one member", host=host)
-            databases.stop(host)
-            if not alone:
-                connections.run(inventory.host(host), FORCE_NEW_CLUSTER, timeout_seconds=SECONDS)
-                store = Etcd(inventory, connections)
-                retry_until(lambda: lock.reset(store), seconds=ETCD_SECONDS, poll_seconds=1.0)
-            remove_stale_members(
-                Etcd(inventory, connections), Etcd(inventory, connections, user="root"), address
-            )
+            unlocked.stop(host)
+            _shrink_etcd(inventory, connections, host, alone=alone)
         with operation.locked(connections) as actions, operation.record(host=host, fenced=list(plan.fenced)):
-            _promote(RealDatabases(inventory, connections, actions), host, steps)
+            _promote(Databases(inventory, connections, actions), host, steps)
+    _show_outcome(operation, host, disks)
+
+
+def _read_fence(inventory: Inventory, connections: Connections, host: str) -> Fence:
+    """Raises RefusedError if the host itself is fenced."""
+    fence = fencing.read(connections, list(inventory.everyone.values()))
+    if fence.of(inventory.host(host).node_address):
+        raise RefusedError(f"{host} is fenced: another host was promoted without it.", hint=STATUS)
+    return fence
+
+
+def _is_only_member(inventory: Inventory, connections: Connections, node: HostFacts, fence: Fence) -> bool:
+    """Whether its etcd is healthy, and has no other member that is not fenced."""
+    if not (node.etcd and node.etcd.healthy):
+        return False
+    others = _other_members(Etcd(inventory, connections), inventory.host(node.host).node_address)
+    return all(fence.of(member.address) for member in others)
+
+
+def _confirm(operation: Operation, plan: PromotePlan, survey: Mapping[str, Any]) -> bool:
+    environment = operation.inventory.environment_name
+    for line in lines(plan, survey, environment):
+        operation.say(line)
+    return operation.confirm("Are the other database hosts permanently lost?", answer=environment)
+
+
+@contextmanager
+def _resumable(operation: Operation) -> Iterator[None]:
+    """Adds the command that continues the promotion to errors."""
+    again = f"To continue, run: {operation.command}"
+    try:
+        yield
     except KeyboardInterrupt:
         raise CancelledError("Stopped (Ctrl-C).", hint=again) from None
     except FATAL:
         raise
     except Error as error:
         raise FailedError(error.message, hint="\n  ".join(filter(None, [error.hint, again]))) from None
+
+
+def _shrink_etcd(inventory: Inventory, connections: Connections, name: str, *, alone: bool) -> None:
+    host = inventory.host(name)
+    if not alone:
+        connections.run(host, FORCE_NEW_CLUSTER, timeout_seconds=SECONDS)
+        store = Etcd(inventory, connections)
+        retry_until(lambda: lock.reset(store), seconds=ETCD_SECONDS, poll_seconds=1.0)
+    root = Etcd(inventory, connections, user="root")
+    remove_stale_members(Etcd(inventory, connections), root, host.node_address)
+
+
+def _show_outcome(operation: Operation, host: str, reachable: Collection[str]) -> None:
     operation.say(f"{host} is the primary. It has no standby, so new commits are on one host only.")
     operation.say("Rebuild the other database hosts, then run: bulkhead converge")
-    for line in _uploads_advice(inventory, disks):
+    for line in _uploads_advice(operation.inventory, reachable):
         operation.say(line)
 
 
@@ -238,7 +265,7 @@ def _isolate(
     fencing.remember(connections, fence)
 
 
-def _promote(databases: RealDatabases, host: str, steps: screen.Steps) -> None:
+def _promote(databases: Databases, host: str, steps: screen.Steps) -> None:
     steps.step("replay the archive", host=host)
     databases.abandon(host)  # cleans up after an interrupted run
     survey = databases.survey(host)
@@ -252,7 +279,7 @@ def _promote(databases: RealDatabases, host: str, steps: screen.Steps) -> None:
     steps.step("become the primary", host=host)
     databases.forget(host)
     databases.start(host)
-    databases.wait_until_it_leads(host)
+    databases.wait_until_primary(host)
     address = databases.check_from_outside()
     steps.note(
         f"accepts writes{f' at {address}:5432' if address else ''} after {steps.elapsed_seconds:.0f} s"

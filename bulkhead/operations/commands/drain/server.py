@@ -15,7 +15,7 @@ from bulkhead.operations.tiers.app_servers.pools import Balancers, ServerPool, s
 from bulkhead.terminal import screen
 
 
-def marked(host: str, pools: Sequence[ServerPool], balancers: Balancers) -> list[bool]:
+def drain_marks(host: str, pools: Sequence[ServerPool], balancers: Balancers) -> list[bool]:
     """Whether the server is drained, for each load balancer and pool that has it."""
     return [
         server.drained or server.maintenance
@@ -25,7 +25,7 @@ def marked(host: str, pools: Sequence[ServerPool], balancers: Balancers) -> list
     ]
 
 
-def short_of(host: str, pools: Sequence[ServerPool], balancers: Balancers) -> list[ServerPool]:
+def pools_that_need(host: str, pools: Sequence[ServerPool], balancers: Balancers) -> list[ServerPool]:
     """Pools that would have too few servers without this one."""
     return [pool for pool in pools if not pool.can_spare(host, serving(pool, balancers))]
 
@@ -38,7 +38,7 @@ def _balancers_of(host: str, cluster: Pools, pools: Sequence[ServerPool]) -> Bal
             f"No load balancer responds, so {host} cannot be drained or undrained.",
             hint="Run: bulkhead status",
         )
-    if not marked(host, pools, balancers):
+    if not drain_marks(host, pools, balancers):
         raise RefusedError(
             f"{listed(balancers)} {'has' if len(balancers) == 1 else 'have'} no server {host}.",
             hint="Converge them: bulkhead converge load_balancers",
@@ -50,7 +50,7 @@ def drain(operation: Operation, cluster: Pools, request: DrainRequest, pools: Se
     host, undrain_command = request.host, command_line("undrain", request, operation.inventory.command_line)
     balancers = _balancers_of(host, cluster, pools)
     names = listed(pool.name for pool in pools)
-    marks = marked(host, pools, balancers)
+    marks = drain_marks(host, pools, balancers)
     if all(marks) and cluster.sessions(host, pools) == 0:
         operation.has_nothing_to_do(
             f"{host} is already drained from {names}. Nothing to do. To undo: {undrain_command}",
@@ -59,25 +59,50 @@ def drain(operation: Operation, cluster: Pools, request: DrainRequest, pools: Se
         )
         return
     # If it is drained already and still has sessions, this only waits for them.
-    short = [] if all(marks) else short_of(host, pools, balancers)
+    short = [] if all(marks) else pools_that_need(host, pools, balancers)
+    _require_capacity(operation, request, short)
+    unserved = [pool.name for pool in short if not serving(pool, balancers) - {host}]
+    _show_plan(operation, host, pools, unserved, undrain_command)
+    if not operation.confirm(f"Drain {host}?", answer=host if unserved else "yes"):
+        return
+    _drain(operation, cluster, request, pools, undrain_command)
+    operation.say(f"Drained {host}. To undo: {undrain_command}")
+
+
+def _require_capacity(operation: Operation, request: DrainRequest, short: Sequence[ServerPool]) -> None:
     if short and not request.last:
         raise RefusedError(
-            f"Without {host}, too few servers remain: "
+            f"Without {request.host}, too few servers remain: "
             + ", ".join(f"pool {pool.name} needs {pool.least_others}" for pool in short)
             + ".",
             hint="Restore another server first (see `bulkhead status`). To drain it anyway: "
             f"{operation.command} --last",
         )
+
+
+def _show_plan(
+    operation: Operation,
+    host: str,
+    pools: Sequence[ServerPool],
+    unserved: Sequence[str],
+    undrain_command: str,
+) -> None:
     operation.say(f"This stops new requests to {host}, then waits for its sessions to finish:")
     for pool in pools:
         operation.say(f"  pool {pool.name}: up to {pool.drain_seconds} s; longer sessions are left open")
-    empty = [pool.name for pool in short if not serving(pool, balancers) - {host}]
-    if empty:
-        operation.say(f"  NO OTHER SERVER serves {listed(empty)}: users will get 503 errors")
+    if unserved:
+        operation.say(f"  NO OTHER SERVER serves {listed(unserved)}: users will get 503 errors")
     operation.say(f"It stays drained through reloads, restarts and deploys, until you run: {undrain_command}")
-    if not operation.confirm(f"Drain {host}?", answer=host if empty else "yes"):
-        return
-    steps = screen.Steps(2)
+
+
+def _drain(
+    operation: Operation,
+    cluster: Pools,
+    request: DrainRequest,
+    pools: Sequence[ServerPool],
+    undrain_command: str,
+) -> None:
+    host, steps = request.host, screen.Steps(2)
     with _recorded(operation, request, pools) as (record, stopping):
         steps.step("drain on every load balancer", host=host)
         missed = cluster.mark("drain", host, pools)
@@ -94,13 +119,12 @@ def drain(operation: Operation, cluster: Pools, request: DrainRequest, pools: Se
                 f"{listed(missed)} did not respond, and may still send requests to {host}.",
                 hint=f"Check `bulkhead status`, then retry: {operation.command}. To undo: {undrain_command}",
             )
-    operation.say(f"Drained {host}. To undo: {undrain_command}")
 
 
 def undrain(operation: Operation, cluster: Pools, request: DrainRequest, pools: Sequence[ServerPool]) -> None:
     host = request.host
     names = listed(pool.name for pool in pools)
-    if not any(marked(host, pools, _balancers_of(host, cluster, pools))):
+    if not any(drain_marks(host, pools, _balancers_of(host, cluster, pools))):
         operation.has_nothing_to_do(
             f"{host} is not drained from {names}, so its pools need no change.",
             host=host,

@@ -89,7 +89,14 @@ def run_drain(
     # To drain a queue's last host, the operator must confirm with its name.
     if not operation.confirm(f"Drain {host}?", answer=host if plan.unserved else "yes"):
         return
-    steps = screen.Steps(2)
+    _stop_workers(operation, cluster, plan, undrain_command)
+    operation.say(f"Drained {host}. To undo: {undrain_command}")
+
+
+def _stop_workers(
+    operation: Operation, cluster: WorkerCluster, plan: DrainPlan, undrain_command: str
+) -> None:
+    host, steps = plan.host, screen.Steps(2)
     with operation.record(host=host, unserved=plan.unserved) as record:
         try:
             steps.step("drain", host=host)
@@ -108,7 +115,6 @@ def run_drain(
             raise FailedError(
                 f"{error.message}\n  {host} may be partly drained.", hint=f"To undo: {undrain_command}"
             ) from None
-    operation.say(f"Drained {host}. To undo: {undrain_command}")
 
 
 def _require_drained(host: str, plan: DrainPlan, cluster: WorkerCluster) -> list[str]:
@@ -157,6 +163,11 @@ def run_undrain(
     operation.say(f"This starts its workers for {tier.names} (release {release.current}).")
     if not operation.confirm("Start its workers?"):
         return
+    _start_workers(operation, cluster, host)
+    operation.say(f"{host} is serving {tier.names} again.")
+
+
+def _start_workers(operation: Operation, cluster: WorkerCluster, host: str) -> None:
     steps = screen.Steps(2)
     with operation.record(host=host) as record:
         try:
@@ -175,6 +186,5 @@ def run_undrain(
             raise FailedError(
                 f"{error.message}\n  {host} is no longer drained.",
                 hint=f"Fix the cause, then run: {operation.command}. "
-                f"Or drain it: {inventory.command_line('drain', host)}",
+                f"Or drain it: {operation.inventory.command_line('drain', host)}",
             ) from None
-    operation.say(f"{host} is serving {tier.names} again.")

@@ -12,7 +12,7 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, RefusedError, SettingsError
 from bulkhead.operations.skeleton.moment import Moment, parse
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import Databases
 from bulkhead.operations.tiers.databases.restore.plan import (
     SPARE_BYTES,
     DatabaseHost,
@@ -34,14 +34,14 @@ def operate(
     require_database_host(inventory, host)
     if remove:
         with operation.locked(connections) as actions:
-            _remove(operation, RealDatabases(inventory, connections, actions), host)
+            _remove(operation, Databases(inventory, connections, actions), host)
         return
     if to is not None:
         # Only the start needs the lock. Deploys may continue during a long copy.
         with operation.locked(connections) as actions:
-            if not _start_copy(operation, RealDatabases(inventory, connections, actions), host, to):
+            if not _start_copy(operation, Databases(inventory, connections, actions), host, to):
                 return
-    _follow(operation, RealDatabases(inventory, connections, Actions(connections, None)), host)
+    _follow(operation, Databases(inventory, connections, Actions(connections, None)), host)
 
 
 def require_database_host(inventory: Inventory, host: str) -> None:
@@ -53,7 +53,7 @@ def require_database_host(inventory: Inventory, host: str) -> None:
         )
 
 
-def _remove(operation: Operation, databases: RealDatabases, host: str) -> None:
+def _remove(operation: Operation, databases: Databases, host: str) -> None:
     if databases.state(host, COPY)["wish"] is None:
         raise RefusedError(f"There is no copy on {host}.")
     if operation.confirm(f"Delete the copy on {host}?"):
@@ -61,7 +61,7 @@ def _remove(operation: Operation, databases: RealDatabases, host: str) -> None:
         operation.say(f"Deleted the copy on {host}.")
 
 
-def _start_copy(operation: Operation, databases: RealDatabases, host: str, to: str) -> bool:
+def _start_copy(operation: Operation, databases: Databases, host: str, to: str) -> bool:
     """Whether a copy was started."""
     moment = parse(to, datetime.now(UTC).astimezone())
     if databases.state(host, COPY)["wish"] is not None:
@@ -94,7 +94,7 @@ def order_for(moment: Moment, source: Source) -> Order:
     return Order(secrets.token_hex(4), moment.for_postgres, label, source.timeline, source.repository)
 
 
-def start(databases: RealDatabases, members: Mapping[str, DatabaseHost], host: str, order: Order) -> None:
+def start(databases: Databases, members: Mapping[str, DatabaseHost], host: str, order: Order) -> None:
     """Starts the copy, which continues on the host without the controller."""
     if primary := primary_of(members):
         databases.archive_present(primary.host)  # the target time may be a moment ago
@@ -102,7 +102,7 @@ def start(databases: RealDatabases, members: Mapping[str, DatabaseHost], host: s
 
 
 def choose_backup(
-    databases: RealDatabases,
+    databases: Databases,
     moment: Moment,
     members: Mapping[str, DatabaseHost],
     host: str,
@@ -121,7 +121,7 @@ def choose_backup(
     return source
 
 
-def _follow(operation: Operation, databases: RealDatabases, host: str) -> None:
+def _follow(operation: Operation, databases: Databases, host: str) -> None:
     order = databases.state(host, COPY)["wish"]
     if order is None:
         raise RefusedError(f"There is no copy on {host}.", hint=f"Create one: {_command(host)} --to TIME")

@@ -7,7 +7,7 @@ from bulkhead.cluster.lock import Actions
 from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, RefusedError, SettingsError
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import Databases
 from bulkhead.status.units import duration
 from bulkhead.terminal import screen
 
@@ -24,7 +24,7 @@ def operate(operation: Operation, connections: Connections, host: str | None) ->
         raise SettingsError(f"{host} is not a database host.", hint=f"Database hosts: {listed(hosts)}.")
     # It changes nothing that another operation needs, so it holds the lock only while it starts.
     with operation.locked(connections) as actions:
-        databases = RealDatabases(inventory, connections, actions)
+        databases = Databases(inventory, connections, actions)
         primary = databases.leader()
         host = host or next((name for name in reversed(databases.reachable()) if name != primary), primary)
         if host is None:
@@ -40,7 +40,7 @@ def operate(operation: Operation, connections: Connections, host: str | None) ->
             databases.begin_drill(
                 host, id, int(hosts[host].literal("restore_marker_seconds", MARKER_SECONDS))
             )
-    databases = RealDatabases(inventory, connections, Actions(connections, None))
+    databases = Databases(inventory, connections, Actions(connections, None))
     steps = screen.Steps(1)
     steps.step("drill", host=host)
     try:

@@ -64,15 +64,26 @@ def operate(
             return
         with operation.record(source=source_name, target=plan.order.target) as record:
             new = Fill(operation, source, target, plan, record).run(old)
-    operation.say(f"{target.name} has the data of {source_name} from {plan.moment}.")
-    migrate = inventory.application.get("migrate") or ()
+    _show_outcome(operation, source, target, plan, old, new)
+    target.require_cleared_cache()
+
+
+def _show_outcome(
+    operation: Operation,
+    source: SourceEnvironment,
+    target: TargetEnvironment,
+    plan: CopyPlan,
+    old: Database,
+    new: Database,
+) -> None:
+    operation.say(f"{target.name} has the data of {source.name} from {plan.moment}.")
+    migrate = operation.inventory.application.get("migrate") or ()
     workers = [host.name for host in target.workers]
     for line in (
         *migration_lines(old, new, migrate, target.command_line),
         *worker_lines(workers, target.command_line),
     ):
         operation.say(line)
-    target.require_cleared_cache()
 
 
 def load_source(target: Inventory, name: str) -> Inventory:

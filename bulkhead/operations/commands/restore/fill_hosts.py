@@ -24,7 +24,7 @@ from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.moment import Moment, moment_of, parse
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases.restore import clients
-from bulkhead.operations.tiers.databases.restore.cluster import RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import Databases
 from bulkhead.operations.tiers.databases.restore.plan import SPARE_BYTES, DatabaseHost
 from bulkhead.operations.tiers.databases.restore.program import Order
 from bulkhead.operations.tiers.databases.restore.source import Backup
@@ -135,7 +135,7 @@ class SourceEnvironment(Remote):
         self.name, self._locked = name, locked
         self._environment = None if locked else name
         self.place = inventory.environment_name if locked else name  # of its hosts
-        self._databases = RealDatabases(inventory, connections, self._actions)
+        self._databases = Databases(inventory, connections, self._actions)
         self._database = str(inventory.application["name"])
 
     @contextmanager
@@ -173,7 +173,7 @@ class SourceEnvironment(Remote):
     def start(self, plan: CopyPlan, command: str) -> None:
         """`command` names the operation in this environment's lock and ledger."""
         if self._locked:
-            databases = RealDatabases(self._inventory, self._connections, self._locked)
+            databases = Databases(self._inventory, self._connections, self._locked)
             copy.start(databases, plan.members, plan.host, plan.order)
             return
         operation = Operation(self._inventory, command)
@@ -181,7 +181,7 @@ class SourceEnvironment(Remote):
             if self._copy_id(plan.host):  # started while the operator read the plan
                 raise _occupied([plan.host])
             with operation.record(target=plan.order.target) as record:
-                databases = RealDatabases(self._inventory, self._connections, actions)
+                databases = Databases(self._inventory, self._connections, actions)
                 copy.start(databases, plan.members, plan.host, plan.order)
                 record("started", host=plan.host)
 
@@ -233,7 +233,7 @@ class LiveDatabase(Remote):
         self.find_primary()
 
     def find_primary(self) -> None:
-        primary = RealDatabases(self._inventory, self._connections, self._actions).leader()
+        primary = Databases(self._inventory, self._connections, self._actions).leader()
         if primary is None:
             raise RefusedError(f"PostgreSQL of {self.place} has no primary.", hint="See why: bulkhead status")
         self.primary = self._inventory.host(primary)
@@ -296,11 +296,11 @@ class TargetEnvironment(LiveDatabase):
         return int(self._connections.run(self.primary, "date +%s").stdout)
 
     def back_up(self, note: Callable[[str], None]) -> str:
-        databases = RealDatabases(self._inventory, self._connections, self._actions)
+        databases = Databases(self._inventory, self._connections, self._actions)
         return databases.back_up_present(self.primary.name, note)
 
     def archive(self) -> None:
-        RealDatabases(self._inventory, self._connections, self._actions).archive_present(self.primary.name)
+        Databases(self._inventory, self._connections, self._actions).archive_present(self.primary.name)
 
     def read_dump(self, file: IO[bytes], options: str, *, is_directory: bool = False) -> bytes:
         """The output of a pg_restore that needs only the start of the file, and no database."""
@@ -378,7 +378,7 @@ class TargetEnvironment(LiveDatabase):
 
     def log_in(self) -> str:
         """Returns an application server that logged in to the database, if the environment has any."""
-        return RealDatabases(self._inventory, self._connections, self._actions).log_in()
+        return Databases(self._inventory, self._connections, self._actions).log_in()
 
     def clean(self) -> None:
         self.step("clean")

@@ -6,7 +6,6 @@ and until then its data allows a rollback.
 """
 
 import secrets
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -17,12 +16,13 @@ from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import RESTORE, past_operations
 from bulkhead.config import applications
+from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, HostError, RefusedError, SettingsError
 from bulkhead.operations.skeleton.moment import EXAMPLE, LATEST, Moment, moment_of, parse_target
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.databases.restore import clients, history, plan
-from bulkhead.operations.tiers.databases.restore.cluster import Databases, RealDatabases
+from bulkhead.operations.tiers.databases.restore.cluster import Databases
 from bulkhead.operations.tiers.databases.restore.history import Entry, Progress
 from bulkhead.operations.tiers.databases.restore.plan import DatabaseHost, RestorePlan
 from bulkhead.operations.tiers.databases.restore.source import Source
@@ -53,20 +53,25 @@ def operate(operation: Operation, connections: Connections, request: RestoreRequ
         raise SettingsError("Pass exactly one of --to, --resume and --back.", hint=EXAMPLE)
     with operation.locked(connections) as actions:
         past = past_operations(inventory, connections)
-        databases = RealDatabases(inventory, connections, actions)
+        databases = Databases(inventory, connections, actions)
         if request.to is None and (interrupted := history.progress(past)):
             databases.leave_out(interrupted.plan.absent)
         run(operation, databases, request, past)
         if not operation.dry_run and operation.name.startswith(RESTORE):  # a recovery deploys a release next
             clients.record_release(inventory, connections, past, operation.say)
-            for own in inventory.per_application[1:]:
-                try:
-                    clients.log_in(own, connections)
-                except FailedError as error:
-                    raise FailedError(
-                        f"The restore has finished, but for {own.application_name}, {error.message}",
-                        hint="If it had no database at that time, create an empty one: bulkhead converge",
-                    ) from None
+            _verify_other_logins(inventory, connections)
+
+
+def _verify_other_logins(inventory: Inventory, connections: Connections) -> None:
+    """The restore itself logs in as the first application."""
+    for own in inventory.per_application[1:]:
+        try:
+            clients.log_in(own, connections)
+        except FailedError as error:
+            raise FailedError(
+                f"The restore has finished, but for {own.application_name}, {error.message}",
+                hint="If it had no database at that time, create an empty one: bulkhead converge",
+            ) from None
 
 
 def run(
@@ -80,14 +85,14 @@ def run(
         if interrupted is not None:
             raise RefusedError(
                 f"The restore to {interrupted.plan.target} by {interrupted.by} was interrupted: "
-                f"{interrupted.stands}.",
-                hint=ways_on(interrupted),
+                f"{interrupted.summary}.",
+                hint=next_commands(interrupted),
             )
         _start_restore(operation, databases, request.to, past, request)
         return
     if interrupted is None:
         raise RefusedError("No restore was interrupted.", hint="See what is running: bulkhead status")
-    operation.say(f"The restore to {interrupted.plan.target} by {interrupted.by}: {interrupted.stands}.")
+    operation.say(f"The restore to {interrupted.plan.target} by {interrupted.by}: {interrupted.summary}.")
     if request.back:
         _roll_back(operation, databases, interrupted)
     elif interrupted.returning:
@@ -96,13 +101,13 @@ def run(
         _perform(operation, databases, interrupted.plan, interrupted.events)
 
 
-def ways_on(left: Progress) -> str:
+def next_commands(interrupted: Progress) -> str:
     """The commands that complete an interrupted restore or undo it."""
-    if left.returning:
+    if interrupted.returning:
         return f"Complete the rollback: {BACK}"
-    if left.plan.recovers:
-        return f"Continue it: {left.command}"
-    undo = f"\n  Or roll back to the data from before it: {BACK}" if left.can_return else ""
+    if interrupted.plan.recovers:
+        return f"Continue it: {interrupted.command}"
+    undo = f"\n  Or roll back to the data from before it: {BACK}" if interrupted.can_return else ""
     return f"Continue it: {RESUME}{undo}"
 
 
@@ -115,11 +120,7 @@ def _start_restore(
 ) -> None:
     moment = parse_target(to, datetime.now(UTC).astimezone())
     members = databases.inspect()
-    if paused := next((member.host for member in members.values() if member.paused), None):
-        raise RefusedError(
-            "Patroni is paused, so it would not start the restored database.",
-            hint=f"On {paused}, run: sudo patronictl resume --wait",
-        )
+    _require_unpaused(members)
     host = plan.target_host(members)
     source, is_archived = choose_source(
         databases, members, host, moment, archives=not operation.dry_run, may_lose=request.no_backup
@@ -143,9 +144,7 @@ def _start_restore(
     primary = planned.leader if is_archived and not request.no_backup else None
     if primary is not None:
         operation.say(f"  first       {primary} backs up the current data; --no-backup skips that")
-    removed = applications.names(operation.inventory.variables, removed=True)
-    if len(names := [*operation.inventory.application_names, *removed]) > 1:
-        operation.say(f"  REWINDS     every application: {', '.join(names)}")
+    _show_affected_applications(operation)
     if not operation.confirm("This replaces the data of all members.", answer=environment):
         return
     if primary is not None:
@@ -154,6 +153,20 @@ def _start_restore(
     if migrations:
         operation.say("The running release may need the undone migrations. Roll back to an earlier one")
         operation.say("(bulkhead rollback), or apply them again (bulkhead app.run python manage.py migrate).")
+
+
+def _require_unpaused(members: Mapping[str, DatabaseHost]) -> None:
+    if paused := next((member.host for member in members.values() if member.paused), None):
+        raise RefusedError(
+            "Patroni is paused, so it would not start the restored database.",
+            hint=f"On {paused}, run: sudo patronictl resume --wait",
+        )
+
+
+def _show_affected_applications(operation: Operation) -> None:
+    removed = applications.names(operation.inventory.variables, removed=True)
+    if len(names := [*operation.inventory.application_names, *removed]) > 1:
+        operation.say(f"  REWINDS     every application: {', '.join(names)}")
 
 
 def choose_source(
@@ -259,18 +272,30 @@ def _perform(
 def _stopped(reason: str, journal: _Journal) -> str:
     if not journal.progress.has(history.STOPPING):
         return f"{reason}. Nothing was changed."
-    return f"{reason}.\n  Now {journal.progress.stands}."
+    return f"{reason}.\n  Now {journal.progress.summary}."
 
 
 def _hint(journal: _Journal, error: Error | None = None) -> str:
     first = f"{error.hint}\n  " if error and error.hint else ""
-    return first + (ways_on(journal.progress) if journal.progress.has(history.STOPPING) else "")
+    return first + (next_commands(journal.progress) if journal.progress.has(history.STOPPING) else "")
 
 
 def _restore(operation: Operation, databases: Databases, planned: RestorePlan, journal: _Journal) -> None:
     steps = screen.Steps(4 + len(planned.others))
-    started = time.monotonic()
+    _stop_members(databases, planned, journal, steps)
+    _restore_data(databases, planned, journal, steps)
+    _promote(operation, databases, planned, journal, steps)
+    _clone(databases, planned, journal, steps)
+    steps.step("start a new backup", host=planned.host)
+    databases.back_up(planned.host)
+    if not planned.recovers and planned.repository and (login := databases.log_in()):
+        operation.say(f"{login} logs in with the application's settings.")
+    operation.say(f"Restored PostgreSQL to {planned.target} on {listed(planned.members)}.")
+    if planned.absent:
+        operation.say(f"Left out {listed(planned.absent)}, which gets the restored data when it returns.")
 
+
+def _stop_members(databases: Databases, planned: RestorePlan, journal: _Journal, steps: screen.Steps) -> None:
     if not journal.progress.has(history.STOPPING):
         journal(history.STOPPING)
     steps.step(f"stop PostgreSQL on {listed(planned.members)}")
@@ -281,6 +306,8 @@ def _restore(operation: Operation, databases: Databases, planned: RestorePlan, j
             databases.stop(host)
         journal(history.STOPPED)
 
+
+def _restore_data(databases: Databases, planned: RestorePlan, journal: _Journal, steps: screen.Steps) -> None:
     steps.step(f"restore to {planned.target}", host=planned.host)
     if not journal.progress.has(history.RESTORED):
         result = databases.restore(planned, steps.note)
@@ -288,27 +315,22 @@ def _restore(operation: Operation, databases: Databases, planned: RestorePlan, j
         for line in reached(planned, result):
             steps.note(line)
 
+
+def _promote(
+    operation: Operation, databases: Databases, planned: RestorePlan, journal: _Journal, steps: screen.Steps
+) -> None:
     steps.step("become the primary with the restored data", host=planned.host)
     if not journal.progress.has(history.LEADS):
         _clear_cache(operation, databases, steps)
         databases.forget(planned.host)
         databases.start(planned.host)
-        databases.wait_until_it_leads(planned.host)
+        databases.wait_until_primary(planned.host)
         journal(history.LEADS, host=planned.host)
     # In a recovery, load balancers and application servers may not exist yet.
     address = "" if planned.recovers else databases.check_from_outside()
     steps.note(
-        f"accepts writes{f' at {address}:5432' if address else ''} after {time.monotonic() - started:.0f} s"
+        f"accepts writes{f' at {address}:5432' if address else ''} after {steps.elapsed_seconds:.0f} s"
     )
-
-    _clone(databases, planned, journal, steps)
-    steps.step("start a new backup", host=planned.host)
-    databases.back_up(planned.host)
-    if not planned.recovers and planned.repository and (login := databases.log_in()):
-        operation.say(f"{login} logs in with the application's settings.")
-    operation.say(f"Restored PostgreSQL to {planned.target} on {listed(planned.members)}.")
-    if planned.absent:
-        operation.say(f"Left out {listed(planned.absent)}, which gets the restored data when it returns.")
 
 
 def reached(planned: RestorePlan, result: Mapping[str, Any]) -> list[str]:
@@ -348,11 +370,8 @@ def _clone(databases: Databases, planned: RestorePlan, journal: _Journal, steps:
         if journal.progress.has(history.CLONED, host):
             continue
         journal(history.CLONING, host=host)
-        if planned.unarchived or planned.recovers:
-            databases.clone(host, force=True)
-        else:
-            databases.clone(host)
-        databases.wait_until_it_streams(host, steps.note)
+        databases.clone(host, force=planned.unarchived or planned.recovers)
+        databases.wait_until_streaming(host, steps.note)
         journal(history.CLONED, host=host)
 
 
@@ -360,7 +379,7 @@ def _roll_back(operation: Operation, databases: Databases, interrupted: Progress
     planned = interrupted.plan
     if not interrupted.can_return or planned.leader is None:
         raise RefusedError(
-            f"No host still has the data from before the restore: {interrupted.stands}.",
+            f"No host still has the data from before the restore: {interrupted.summary}.",
             hint=f"Complete it: {RESUME}\n  Then restore to the time before it: bulkhead db.restore --to "
             "TIME",
         )
@@ -398,7 +417,7 @@ def _restore_old_primary(
         _clear_cache(operation, databases, steps)
         databases.forget(primary)
         databases.start(primary)
-        databases.wait_until_it_leads(primary)
+        databases.wait_until_primary(primary)
         journal(history.RETURNED, host=primary)
 
     # Even hosts that the restore has not touched are cloned. A standby asks its primary for the history of
@@ -406,4 +425,4 @@ def _restore_old_primary(
     for host in others:
         steps.step(f"clone from {primary}", host=host)
         databases.clone(host)
-        databases.wait_until_it_streams(host, steps.note)
+        databases.wait_until_streaming(host, steps.note)

@@ -12,6 +12,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.patroni import as_application
 from bulkhead.cluster.programs import AS_POSTGRES, Probe
 from bulkhead.cluster.relay import End, relay
+from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import CancelledError, Error, FailedError, RefusedError, SettingsError
 from bulkhead.operations.commands.restore import copy, statements
@@ -110,24 +111,10 @@ def operate(operation: Operation, connections: Connections, text: str, to: str, 
         live = LiveDatabase(inventory, connections, actions)
         source = SourceEnvironment(live.name, inventory, connections, actions)
         catalog = _catalog(live)
-        current = catalog.find(text)
-        restored = catalog.place_for(current or _dropped(text, catalog))
+        restored = catalog.place_for(catalog.find(text) or _dropped(text, catalog))
         plan = source.plan(to, host)
-        if any(member.importing for member in plan.members.values()) and live.inspect().replication:
-            raise RefusedError(
-                f"An import of {live.name} has not finished, and both sides must keep the same tables.",
-                hint=f"See its state: {inventory.command_line('db.import')}",
-            )
-        operation.say(f"Restore the table {current or text} of {live.name} as it was at {plan.moment}")
-        if plan.moment.assumed:
-            operation.say(f"  --to has no time zone, so this machine's is used: {plan.moment.assumed}")
-        if current is None:
-            operation.say(f"  WARNING     there is no such table now. {catalog.suggestion(text)}".rstrip())
-        operation.say(
-            f"  backup      {plan.backup.label} ({plan.backup.kind}, {byte_count(plan.backup.bytes)})"
-        )
-        operation.say(f"  reads       a temporary copy on {plan.host}; the live database keeps serving")
-        operation.say(f"  creates     {restored}, with only the columns and rows; no other table changes")
+        _require_no_import(inventory, plan, live)
+        _show_plan(operation, plan, live, catalog, text, restored)
         if not operation.confirm("Restore the table?"):
             return
         steps = screen.Steps(3)
@@ -142,6 +129,28 @@ def operate(operation: Operation, connections: Connections, text: str, to: str, 
     operation.say(
         f"Use it in `{inventory.command_line('db.shell')}`, and then: DROP TABLE {restored.quoted};"
     )
+
+
+def _require_no_import(inventory: Inventory, plan: CopyPlan, live: LiveDatabase) -> None:
+    if any(member.importing for member in plan.members.values()) and live.inspect().replication:
+        raise RefusedError(
+            f"An import of {live.name} has not finished, and both sides must keep the same tables.",
+            hint=f"See its state: {inventory.command_line('db.import')}",
+        )
+
+
+def _show_plan(
+    operation: Operation, plan: CopyPlan, live: LiveDatabase, catalog: Catalog, text: str, restored: Name
+) -> None:
+    current = catalog.find(text)
+    operation.say(f"Restore the table {current or text} of {live.name} as it was at {plan.moment}")
+    if plan.moment.assumed:
+        operation.say(f"  --to has no time zone, so this machine's is used: {plan.moment.assumed}")
+    if current is None:
+        operation.say(f"  WARNING     there is no such table now. {catalog.suggestion(text)}".rstrip())
+    operation.say(f"  backup      {plan.backup.label} ({plan.backup.kind}, {byte_count(plan.backup.bytes)})")
+    operation.say(f"  reads       a temporary copy on {plan.host}; the live database keeps serving")
+    operation.say(f"  creates     {restored}, with only the columns and rows; no other table changes")
 
 
 def _dropped(text: str, catalog: Catalog) -> Name:

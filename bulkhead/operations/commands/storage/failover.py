@@ -33,32 +33,43 @@ def operate(
             operation.has_nothing_to_do(f"{new} is already the primary of {pair.volume}.")
             return
         pairs.claim(pair, new, dry_run=True, accept_data_loss=accept_data_loss)
-        operation.say(
-            f"{new} takes over {pair.volume} from {old}{'' if old in states else ', which does not respond'}."
-        )
-        operation.say("Clients keep their mounts and locks, and wait until it serves.")
-        if accept_data_loss:
-            operation.say(f"Writes that only {old} has are LOST.")
-        if not operation.confirm("Fail over?", answer=new if accept_data_loss else "yes"):
+        if not _confirm(operation, pair, new, states, accept_data_loss=accept_data_loss):
             return
-        steps, started = screen.Steps(2), time.monotonic()
-        with operation.record(host=new, accept_data_loss=accept_data_loss) as record:
-            try:
-                steps.step(f"claim {pair.volume} in etcd", host=new)
-                pairs.claim(pair, new, accept_data_loss=accept_data_loss)
-                record("claimed", host=new)
-                steps.step("mount it, start NFS and take the address", host=new)
-                pairs.wait_until_served(pair, new, partial(steps.note, host=new))
-            except KeyboardInterrupt:
-                raise CancelledError(
-                    "Stopped (Ctrl-C). A failover that has started still completes.",
-                    hint="Check which host is the primary: bulkhead status",
-                ) from None
+        started = time.monotonic()
+        _take_over(operation, pairs, pair, new, accept_data_loss=accept_data_loss)
     operation.say(f"{new} serves {pair.volume} ({time.monotonic() - started:.0f} s).")
     if not states[new].is_connected:
         operation.say(
             f"It has the only current copy until {old} is back. If {old} is lost: bulkhead host.replace {old}"
         )
+
+
+def _confirm(
+    operation: Operation, pair: Pair, new: str, states: Mapping[str, FilerState], *, accept_data_loss: bool
+) -> bool:
+    old = pair.peer_of(new)
+    note = "" if old in states else ", which does not respond"
+    operation.say(f"{new} takes over {pair.volume} from {old}{note}.")
+    operation.say("Clients keep their mounts and locks, and wait until it serves.")
+    if accept_data_loss:
+        operation.say(f"Writes that only {old} has are LOST.")
+    return operation.confirm("Fail over?", answer=new if accept_data_loss else "yes")
+
+
+def _take_over(operation: Operation, pairs: Pairs, pair: Pair, new: str, *, accept_data_loss: bool) -> None:
+    steps = screen.Steps(2)
+    with operation.record(host=new, accept_data_loss=accept_data_loss) as record:
+        try:
+            steps.step(f"claim {pair.volume} in etcd", host=new)
+            pairs.claim(pair, new, accept_data_loss=accept_data_loss)
+            record("claimed", host=new)
+            steps.step("mount it, start NFS and take the address", host=new)
+            pairs.wait_until_served(pair, new, partial(steps.note, host=new))
+        except KeyboardInterrupt:
+            raise CancelledError(
+                "Stopped (Ctrl-C). A failover that has started still completes.",
+                hint="Check which host is the primary: bulkhead status",
+            ) from None
 
 
 def _selected(pairs: Mapping[str, Pair], host: str | None) -> Pair:

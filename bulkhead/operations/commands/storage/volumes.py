@@ -100,25 +100,8 @@ def evacuate(operation: Operation, connections: Connections, volume: str) -> Non
 def run_evacuate(operation: Operation, cluster: StorageCluster, volume: str) -> None:
     """Moves every repository off the volume. After an interruption, it moves those that are still there."""
     _require(cluster, volume)
-    others = [name for name, state in cluster.volumes.items() if state == "active" and name != volume]
-    if not others:
-        raise RefusedError(f"There is no other active volume to move to ({operation.inventory.sources}).")
-    if cluster.volumes[volume] == "active":
-        raise RefusedError(
-            f"Volume {volume} is active, so it would get new repositories during the evacuation.",
-            hint=f"Set its state to read_only in volumes, converge, then: {operation.command}",
-        )
-    repositories, moves = cluster.inspect(volume=volume)
-    sources = {move.name: move.source for move in moves if move.state == "switched"}
-    unconfirmed = [repository for repository in repositories if repository.name in sources]
-    if unconfirmed:
-        old_volumes = sorted({sources[repository.name] for repository in unconfirmed})
-        raise RefusedError(
-            f"{len(unconfirmed)} repositories were moved to {volume}, and their old copies are still on "
-            f"{listed(old_volumes)}.",
-            hint="Remove the old copies first: "
-            + "; ".join(f"bulkhead volumes.confirm {name}" for name in old_volumes),
-        )
+    others = _destinations(operation, cluster, volume)
+    repositories = _movable_repositories(cluster, volume)
     if not repositories:
         operation.has_nothing_to_do(f"No repository is on {volume}. Nothing to do.")
         return
@@ -140,6 +123,35 @@ def run_evacuate(operation: Operation, cluster: StorageCluster, volume: str) -> 
             hint=f"Fix the cause, then move the rest: {operation.command}",
         )
     operation.say(f"No repository is on {volume}. Remove the old copies: bulkhead volumes.confirm {volume}")
+
+
+def _destinations(operation: Operation, cluster: StorageCluster, volume: str) -> list[str]:
+    """Raises RefusedError if there is none, or if the volume still gets new repositories."""
+    others = [name for name, state in cluster.volumes.items() if state == "active" and name != volume]
+    if not others:
+        raise RefusedError(f"There is no other active volume to move to ({operation.inventory.sources}).")
+    if cluster.volumes[volume] == "active":
+        raise RefusedError(
+            f"Volume {volume} is active, so it would get new repositories during the evacuation.",
+            hint=f"Set its state to read_only in volumes, converge, then: {operation.command}",
+        )
+    return others
+
+
+def _movable_repositories(cluster: StorageCluster, volume: str) -> list[Repository]:
+    """Raises RefusedError if an earlier move to this volume is not confirmed."""
+    repositories, moves = cluster.inspect(volume=volume)
+    sources = {move.name: move.source for move in moves if move.state == "switched"}
+    unconfirmed = [repository for repository in repositories if repository.name in sources]
+    if unconfirmed:
+        old_volumes = sorted({sources[repository.name] for repository in unconfirmed})
+        raise RefusedError(
+            f"{len(unconfirmed)} repositories were moved to {volume}, and their old copies are still on "
+            f"{listed(old_volumes)}.",
+            hint="Remove the old copies first: "
+            + "; ".join(f"bulkhead volumes.confirm {name}" for name in old_volumes),
+        )
+    return repositories
 
 
 def _move_all(operation: Operation, cluster: StorageCluster, repositories: list[Repository]) -> list[Outcome]:

@@ -12,7 +12,7 @@ from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Probe, last_line
 from bulkhead.cluster.volume_backups import stored_volume
 from bulkhead.config.filers import path_of
-from bulkhead.config.inventory import Host
+from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.uploads import GROUP
 from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
 from bulkhead.node.object_stores.garage_member import IMPORTED
@@ -64,27 +64,13 @@ def _move_volume(operation: Operation, connections: Connections) -> None:
             "The inventory still keeps the uploads elsewhere.",
             hint=f"Remove the volume of `application.media` from `volumes`, without a converge. {GUIDE}",
         )
-    source, stores = f"{path_of(volume)}/media", inventory.hosts(GROUP)
-    servers = (host for host in inventory.hosts("app_servers") if host in stores)
-    host = next(
-        (host for host in servers if not connections.run(host, f"test -d {source}", check=False).code), None
-    )
-    if host is None:
-        raise RefusedError(
-            f"No application server in {GROUP} has the directory {source}.",
-            hint="To import files from this machine, run: "
-            + operation.inventory.command_line("uploads.import", "DIRECTORY"),
-        )
+    source = f"{path_of(volume)}/media"
+    host = _host_with(inventory, connections, source)
     if not connections.run(host, f"test -e {IMPORTED}.done", check=False).code:
         # Another copy would bring back the files that users have deleted since.
         operation.has_nothing_to_do(f"Nothing to do: {source} on {host.name} has been imported.")
         return
-    if (trial := RELEASE.run(connections, host, "run", *TRY_STORAGE, check=False)).code:
-        raise RefusedError(
-            f"The live release cannot use the object store: {last_line(trial.stderr)}",
-            hint=f"Run `{operation.inventory.command_line('deploy')}` first, "
-            f"while the inventory still has the volume. {GUIDE}",
-        )
+    _require_capable_release(inventory, connections, host)
     playbooks.check()
     project = checkout.current(inventory, connections)
     operation.say(
@@ -106,7 +92,7 @@ def _move_volume(operation: Operation, connections: Connections) -> None:
     ):
         steps.step(titles[0], host=host.name)
         _copy(actions, connections, host, source, steps)
-        for store in stores:
+        for store in inventory.hosts(GROUP):
             actions.run(store, f"touch {IMPORTED}", timeout_seconds=COMMAND_TIMEOUT_SECONDS)
         steps.step(titles[1])
         playbooks.play(operation, connections, "load_balancers")  # first, so that new URLs work at once
@@ -117,6 +103,29 @@ def _move_volume(operation: Operation, connections: Connections) -> None:
     operation.say(
         f"The object store has {_size(connections, host)}. You can now delete {source} on {host.name}."
     )
+
+
+def _host_with(inventory: Inventory, connections: Connections, directory: str) -> Host:
+    for host in inventory.hosts("app_servers"):
+        if (
+            host in inventory.hosts(GROUP)
+            and not connections.run(host, f"test -d {directory}", check=False).code
+        ):
+            return host
+    raise RefusedError(
+        f"No application server in {GROUP} has the directory {directory}.",
+        hint="To import files from this machine, run: "
+        + inventory.command_line("uploads.import", "DIRECTORY"),
+    )
+
+
+def _require_capable_release(inventory: Inventory, connections: Connections, host: Host) -> None:
+    if (trial := RELEASE.run(connections, host, "run", *TRY_STORAGE, check=False)).code:
+        raise RefusedError(
+            f"The live release cannot use the object store: {last_line(trial.stderr)}",
+            hint=f"Run `{inventory.command_line('deploy')}` first, "
+            f"while the inventory still has the volume. {GUIDE}",
+        )
 
 
 def _copy(actions: Actions, connections: Connections, host: Host, source: str, steps: Steps) -> None:
@@ -156,24 +165,29 @@ def _send(operation: Operation, connections: Connections, source: BucketSource |
     with operation.locked(connections) as actions, operation.record():
         for batch in all_batches:
             steps.step(f"{len(batch)} files, from {batch[0]}", host=host.name)
-            with tempfile.NamedTemporaryFile() as file:
-                with tarfile.open(file.name, "w", dereference=True) as archive:
-                    for name in batch:
-                        source.add_to(archive, name)
-                connections.put(host, Path(file.name), ARCHIVE, mode=0o600, timeout_seconds=COPY_SECONDS)
-            if (
-                result := actions.run(
-                    host,
-                    f"{UNPACK}; {MEMBER.of(host.suffix).command('import', STAGING)}",
-                    timeout_seconds=COPY_SECONDS,
-                    check=False,
-                )
-            ).code:
-                raise FailedError(
-                    f"The import stopped: {last_line(result.stderr)}",
-                    hint=f"If a stored file has its name, rename it. Then run: {operation.command}",
-                )
+            _upload(connections, host, source, batch)
+            _import_upload(operation, actions, host)
     operation.say(f"Imported and verified {len(files):,} files.")
+
+
+def _upload(
+    connections: Connections, host: Host, source: BucketSource | DirectorySource, names: list[str]
+) -> None:
+    with tempfile.NamedTemporaryFile() as file:
+        with tarfile.open(file.name, "w", dereference=True) as archive:
+            for name in names:
+                source.add_to(archive, name)
+        connections.put(host, Path(file.name), ARCHIVE, mode=0o600, timeout_seconds=COPY_SECONDS)
+
+
+def _import_upload(operation: Operation, actions: Actions, host: Host) -> None:
+    command = f"{UNPACK}; {MEMBER.of(host.suffix).command('import', STAGING)}"
+    result = actions.run(host, command, timeout_seconds=COPY_SECONDS, check=False)
+    if result.code:
+        raise FailedError(
+            f"The import stopped: {last_line(result.stderr)}",
+            hint=f"If a stored file has its name, rename it. Then run: {operation.command}",
+        )
 
 
 def _require_space(operation: Operation, connections: Connections, member: Host, size: int) -> None:

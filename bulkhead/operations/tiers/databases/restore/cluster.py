@@ -1,7 +1,7 @@
 """The database hosts that a restore works on."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any
 
 from bulkhead.cluster import patroni
 from bulkhead.cluster.connections import Connections
@@ -12,7 +12,7 @@ from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import LOCAL_HAPROXY, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, RefusedError
-from bulkhead.operations.skeleton.moment import END, Moment, moment_of
+from bulkhead.operations.skeleton.moment import END, moment_of
 from bulkhead.operations.tiers.databases.restore import clients
 from bulkhead.operations.tiers.databases.restore.backups import Backups
 from bulkhead.operations.tiers.databases.restore.members import SERVE_SECONDS, PatroniMembers, members_of
@@ -23,56 +23,11 @@ from bulkhead.operations.tiers.databases.restore.program import (
     PROGRAM,
     Order,
 )
-from bulkhead.operations.tiers.databases.restore.source import Source
 from bulkhead.status.facts import tier_parts
 from bulkhead.status.host_facts import HostFacts
 
 
-class Databases(Protocol):
-    """What the steps of a restore do to the hosts. RealDatabases and its bases describe each method."""
-
-    absent: tuple[str, ...]
-
-    def inspect(self) -> Mapping[str, DatabaseHost]: ...
-
-    def source(self, host: str, moment: Moment | None, live_timeline: int | None) -> Source: ...
-
-    def migrations_since(self, host: str, at: float, past: Sequence[Sequence[Entry]]) -> list[str]: ...
-
-    def archive_present(self, host: str) -> None: ...
-
-    def back_up_present(self, host: str, note: Callable[[str], None]) -> str: ...
-
-    def carry_ids(self, primary: str, host: str, id: str) -> None: ...
-
-    def stop(self, host: str) -> None: ...
-
-    def restore(self, plan: RestorePlan, note: Callable[[str], None]) -> Mapping[str, Any]: ...
-
-    def forget(self, host: str) -> None: ...
-
-    def start(self, host: str) -> None: ...
-
-    def wait_until_it_leads(self, host: str) -> None: ...
-
-    def clone(self, host: str, *, force: bool = False) -> None: ...
-
-    def abandon(self, host: str) -> None: ...
-
-    def leave_timeline(self, host: str, id: str, timeline: int) -> None: ...
-
-    def wait_until_it_streams(self, host: str, note: Callable[[str], None]) -> None: ...
-
-    def clear_cache(self) -> bool: ...
-
-    def check_from_outside(self) -> str: ...
-
-    def log_in(self) -> str: ...
-
-    def back_up(self, host: str) -> None: ...
-
-
-class RealDatabases(PatroniMembers, Backups):
+class Databases(PatroniMembers, Backups):
     parts = tier_parts("databases")
 
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:

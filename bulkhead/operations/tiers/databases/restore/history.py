@@ -39,7 +39,7 @@ class Progress:
         return host is not None and not self.has(CLONING, host)
 
     @property
-    def stands(self) -> str:
+    def summary(self) -> str:
         """Describes where it was interrupted."""
         plan = self.plan
         if self.returning:

@@ -61,7 +61,7 @@ class PatroniMembers(RestoreProgram):
         self._act(host, f"systemctl is-active --quiet patroni || {discard}", STUCK_SECONDS)
         self.start(host)
 
-    def wait_until_it_leads(self, host: str) -> None:
+    def wait_until_primary(self, host: str) -> None:
         def is_primary() -> bool:
             node = self._nodes()[host]
             if node.patroni is not None and node.patroni.writable:
@@ -72,7 +72,7 @@ class PatroniMembers(RestoreProgram):
         if not poll_until(is_primary, seconds=SERVE_SECONDS, poll_seconds=POLL_SECONDS):
             raise self._failure(host, f"it is not the primary after {SERVE_SECONDS:g} s", CAUSE)
 
-    def wait_until_it_streams(self, host: str, note: Callable[[str], None]) -> None:
+    def wait_until_streaming(self, host: str, note: Callable[[str], None]) -> None:
         """A clone may take hours, so the timeout applies only to time without progress."""
         until = time.monotonic() + SERVE_SECONDS
         reported = ""
