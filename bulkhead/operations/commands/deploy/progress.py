@@ -16,8 +16,8 @@ OUTPUT_CHARACTERS = 2000  # of a command's output and of a failure's reason, in 
 
 class Progress:
     def __init__(self, plan: DeployPlan, view: View, record: Record) -> None:
-        self.plan, self.view, self.say = plan, view, view.say
-        self._record = record
+        self.plan, self.say = plan, view.say
+        self._view, self._record = view, record
         self.started_at = unix_now()
         self.step = 0
         self.events: list[Event] = []
@@ -36,7 +36,7 @@ class Progress:
 
     def next_step(self, hosts: Sequence[str] | str, what: str) -> None:
         self.step += 1
-        self.view.step(self.step, self.plan.steps, hosts if isinstance(hosts, str) else names(hosts), what)
+        self._view.step(self.step, self.plan.steps, hosts if isinstance(hosts, str) else names(hosts), what)
 
     def write(self, event: str, **fields: Any) -> None:
         """Writes an entry to the ledger."""
@@ -49,12 +49,12 @@ class Progress:
         for host in hosts:
             if state in STATES:
                 self.events.append(Event(unix_now(), host, state))
-            self.view.node(host, release, state)
+            self._view.node(host, release, state)
 
     def fail(self, host: str, reason: str) -> None:
         self.failed[host] = reason  # the final message shows it
         self.events.append(Event(unix_now(), host, "failed"))
-        self.view.node(host, state="failed")
+        self._view.node(host, state="failed")
         self.write("failure", host=host, said=reason[-OUTPUT_CHARACTERS:])
 
     def succeeded(self, results: Mapping[str, object]) -> list[str]:

@@ -88,9 +88,10 @@ class Deployment:
             self._apply()
 
     def _apply(self) -> None:
+        view = live.View(list(self._plan.nodes), say=self._output, as_json=self._prepared.request.as_json)
         verifier = self._read_baseline()
-        with self._recorded_rollout(verifier) as rollout:
-            self._switch_hosts(rollout)
+        with self._recorded_rollout(verifier, view) as rollout:
+            self._switch_hosts(rollout, view)
             self._wait_for_first_workers()
             self._record_and_renew()
             self._prune_store()
@@ -137,10 +138,9 @@ class Deployment:
         )
 
     @contextmanager
-    def _recorded_rollout(self, verifier: Verifier) -> Iterator[Rollout]:
+    def _recorded_rollout(self, verifier: Verifier, view: live.View) -> Iterator[Rollout]:
         """Opens the ledger entry. From here on, Ctrl-C stops the rollout only between its steps."""
         prepared, plan, cluster = self._prepared, self._plan, self._prepared.cluster
-        view = live.View(list(plan.nodes), say=self._output, as_json=prepared.request.as_json)
         with (
             stoppable(view.say) as stopping,
             self._operation.record(**prepared.entry()) as record,
@@ -156,8 +156,7 @@ class Deployment:
                 plan, prepared.settings, cluster, verifier, progress, stopping, marker, migrator, undo
             )
 
-    def _switch_hosts(self, rollout: Rollout) -> None:
-        view = rollout.progress.view
+    def _switch_hosts(self, rollout: Rollout, view: live.View) -> None:
         try:
             with view, rollout.verifier.following(view.say, view.traffic, rollout.stopping):
                 rollout.run()
