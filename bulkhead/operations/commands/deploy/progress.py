@@ -18,6 +18,7 @@ class Progress:
     def __init__(self, plan: DeployPlan, view: View, record: Record) -> None:
         self.plan, self.say = plan, view.say
         self._view, self._record = view, record
+        self.started_at = unix_now()
         self.step = 0
         self.events: list[Event] = []
         self.started: list[str] = []  # hosts that run both releases
@@ -30,7 +31,7 @@ class Progress:
         self.stranded: dict[str, str] = {}  # hosts that could not roll back, with the reason
         self.left_out: list[str] = []  # they catch up when they return
 
-    def sound(self, hosts: Collection[str]) -> list[str]:
+    def healthy(self, hosts: Collection[str]) -> list[str]:
         return [host for host in hosts if host not in self.failed]
 
     def next_step(self, hosts: Sequence[str] | str, what: str) -> None:
@@ -60,7 +61,7 @@ class Progress:
         """Returns the hosts whose result is no error, and records the others as failed."""
         for host, reason in self.reasons(results).items():
             self.fail(host, reason)
-        return self.sound(results)
+        return self.healthy(results)
 
     def reasons(self, results: Mapping[str, object]) -> dict[str, str]:
         """Returns the reason of each error. Raises one that must end the operation."""
@@ -120,7 +121,7 @@ class Progress:
         lines += [
             f"{host} was drained by an operator, and stays drained. To undo: "
             + self.plan.command_line("undrain", host)
-            for host in sorted(self.plan.held)
+            for host in sorted(self.plan.drained)
         ]
         return "".join(f"\n  {line}" for line in lines)
 
