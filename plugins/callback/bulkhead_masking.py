@@ -28,7 +28,7 @@ class CallbackModule(CallbackBase):
 
     def __init__(self) -> None:
         super().__init__()
-        # Only on the controller, where it validates roles. Their arguments mix passwords with hosts and paths.
+        # On the controller, this validates only roles, whose arguments mix passwords with hosts and paths.
         arg_spec._secrets = SimpleNamespace(register_secrets=lambda _values: None)
         spans = _secret_masker._matcher.spans
         _secret_masker._matcher.spans = lambda text: [

@@ -10,7 +10,7 @@ import boto3
 import pytest
 from cluster_fakes import inventory
 
-from bulkhead.cluster.aws import rights
+from bulkhead.cluster.aws import api, rights
 from bulkhead.cluster.aws.balancer import Targets
 from bulkhead.cluster.cloud_model import Plan
 from bulkhead.cluster.known_hosts import records_of
@@ -151,10 +151,9 @@ def test_drift_is_corrected() -> None:
     ],
 )
 def test_invalid_credentials_are_reported(emulator: Emulator, code: str, message: str) -> None:
-    emulator.errors["sts:GetCallerIdentity"] = [code] * 2  # botocore retries once with an expired token
+    emulator.errors["sts:GetCallerIdentity"] = [code] * api.TRIES  # botocore retries an expired token
     with pytest.raises(SettingsError, match=message):
         aws("nobody").account()
-    emulator.errors.clear()
 
 
 def test_missing_credentials_are_named(monkeypatch: pytest.MonkeyPatch) -> None:

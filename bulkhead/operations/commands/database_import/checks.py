@@ -304,7 +304,7 @@ def not_copied(old: Facts) -> list[str]:
     if homes and "public" not in homes:
         messages.append(
             f"Django's tables are in the schema {listed(homes)}. Before the cutover, run in "
-            f"`bulkhead db.shell`: ALTER DATABASE NAME SET search_path = {homes[0]}, public"
+            f"`db.shell`: ALTER DATABASE NAME SET search_path = {homes[0]}, public"
         )
     if names := old.get("settings"):
         messages.append(

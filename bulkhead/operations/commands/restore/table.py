@@ -91,7 +91,7 @@ class Catalog:
         if any(restored == (schema, name) for schema, name, _ in self.relations):
             raise RefusedError(
                 f"{restored} exists already.",
-                hint=f"Rename it in the database shell (db.shell), or delete it: DROP TABLE {restored.quoted};",
+                hint=f"Rename it in `db.shell`, or delete it there: DROP TABLE {restored.quoted};",
             )
         if self.publications:
             raise RefusedError(
