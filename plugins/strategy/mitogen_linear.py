@@ -11,6 +11,7 @@ import importlib.machinery
 import os
 import sys
 
+import ansible.collections.list
 import ansible.plugins.strategy
 import ansible_mitogen._modifiers
 import ansible_mitogen.affinity
@@ -21,13 +22,14 @@ import ansible_mitogen.strategy
 import mitogen.master
 from ansible import constants
 from ansible._internal._task import TaskContext
-from ansible.collections.list import list_collection_dirs
 from ansible.executor.process.worker import WorkerProcess
 from ansible.plugins.loader import filter_loader, test_loader
+from ansible.utils.display import Display
 from ansible.vars import manager
 from ansible_mitogen.mixins import ActionModuleMixin
 
 from bulkhead.cluster.ssh_retry import reports_drop, retry_dropped
+from bulkhead.config.sources.ansible_runtime import replaced
 from bulkhead.config.sources.compiled_templates import templates_once
 
 DOCUMENTATION = """
@@ -188,8 +190,11 @@ class Output:
 
 @functools.cache
 def _import_collections():
-    """For a module of a collection, Mitogen lists all collections, which imports them. Forks inherit that."""
-    list(list_collection_dirs())
+    """For each module of a collection, Mitogen lists all collections, which imports them. Forks inherit this
+    list. Ansible would warn that one of its own has no version."""
+    with replaced(Display(), "warning", lambda *_, **__: None):
+        directories = list(ansible.collections.list.list_collection_dirs())
+    ansible.collections.list.list_collection_dirs = lambda: directories
 
 
 class Worker(WorkerProcess):
