@@ -14,6 +14,7 @@ CRON = re.compile(rf"""(?:^|["'])[ \t]*({_SCHEDULE}|@(?:hour|dai|week|month)ly)[
 _NICKNAMES = {"@hourly": "0 * * * *", "@daily": "0 0 * * *", "@weekly": "0 0 * * 0", "@monthly": "0 0 1 * *"}
 # Only plain arguments, up to the end of the line or a redirection.
 _MANAGE = re.compile(r"""manage\.py((?: +[\w=.:/-]+)+?)(?: *$| *\d?>| *\||["'] *(?:$|[>|]))""")
+_TASK = re.compile(r"(?m)(?:manage\.py|django-admin) +([a-z][\w-]+)(?:[^\n;&]*(&) *$)?")
 _ROUTINE = re.compile(
     r"(make)?migrat|collectstatic|compilemessages|compress|runserver|check$|show|shell|test|wait"
 )
@@ -89,9 +90,14 @@ def _entrypoints(layout: Layout, description: Description) -> None:
     for path, text in _texts(
         layout, "*entrypoint*", "start*", "boot*.sh", "release*.sh", "run*.sh", *scripts
     ):
-        tasks = dict.fromkeys(re.findall(r"(?:manage\.py|django-admin) +([a-z][\w-]+)", text))
-        if steps := [task for task in tasks if not _ROUTINE.match(task) and task not in described]:
-            description.remark(f"{path} also runs {', '.join(steps)}. Add those that you need to `migrate`.")
+        fields = {
+            task: "processes" if in_background else "migrate"
+            for task, in_background in _TASK.findall(text)
+            if not _ROUTINE.match(task) and task not in described
+        }
+        for field in dict.fromkeys(fields.values()):
+            tasks = ", ".join(task for task in fields if fields[task] == field)
+            description.remark(f"{path} also runs {tasks}. Add those that you need to `{field}`.")
 
 
 def _packages(settings: Settings, description: Description) -> None:

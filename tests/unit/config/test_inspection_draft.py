@@ -86,6 +86,13 @@ def test_script_of_the_web_process_is_read_for_steps(tmp_path):
     assert "`processes`" not in text
 
 
+def test_background_command_of_a_script_is_no_step_of_migrate(tmp_path):
+    script = "./manage.py seed && ./manage.py index\n./manage.py sendalerts --loop &\ngunicorn shop.wsgi\n"
+    _, text = draft(tmp_path, {"shop/settings.py": APPS, "docker/run.sh": script})
+    assert "seed, index. Add those that you need to `migrate`" in text
+    assert "sendalerts. Add those that you need to `processes`" in text
+
+
 def test_entry_point_belongs_to_the_chosen_settings(tmp_path):
     files = {
         "Dockerfile": "ENV DJANGO_SETTINGS_MODULE=shop.conf",
