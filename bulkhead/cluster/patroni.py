@@ -70,6 +70,17 @@ class PostgresCluster:
     def replicas(self) -> tuple[PatroniMember, ...]:
         return tuple(member for member in self.members if not member.leads)
 
+    def why_ineligible(self, name: str) -> str:
+        """Why this standby may lack commits or cannot be promoted; empty if it is eligible."""
+        member = next((replica for replica in self.replicas if replica.name == name), None)
+        if member is None:
+            return f"{name} is not in the cluster"
+        if not member.healthy:
+            return f"{name} is not streaming ({member.state})"
+        if not member.synchronous:
+            return f"{name} is not a synchronous standby yet"
+        return ""
+
 
 @dataclass(frozen=True)
 class Quorum:

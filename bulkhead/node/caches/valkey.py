@@ -53,6 +53,10 @@ class Seen:
         return self.facts.get("master_link_status") == "up" and 0 <= last <= ALIVE_SECONDS
 
     @property
+    def in_sync(self) -> bool:
+        return self.leads or self.hears_primary
+
+    @property
     def replicas(self) -> list[str]:
         """Addresses of the replicas that are in sync and alive."""
         replicas = [

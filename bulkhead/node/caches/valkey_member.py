@@ -219,7 +219,7 @@ def status(valkey: Valkey, members: Members) -> dict[str, Any]:
     return {
         "leads": info.leads,
         "follows": info.follows,
-        "in_sync": info.leads or info.hears_primary,
+        "in_sync": info.in_sync,
         "replicas": info.replicas,
         "memory_bytes": int(info.facts["used_memory"]),
         "memory_limit_bytes": int(info.facts["maxmemory"]),
@@ -243,7 +243,7 @@ def lacking(valkey: Valkey, members: Members) -> str:
     """Why this member is neither the primary nor in sync with it. Empty if it is."""
     try:
         info = valkey.inspect()
-        if info.leads or info.hears_primary:
+        if info.in_sync:
             return ""
         primary = primary_of(members)
     except (SilentError, RefusedError) as error:

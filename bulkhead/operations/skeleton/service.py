@@ -20,6 +20,8 @@ START_SECONDS = 180.0
 POLL_SECONDS = 1.0
 DRAINING = "draining"  # recorded in the ledger before the host leaves service
 
+type Access = tuple[Inventory, Connections, Actions]  # the arguments of Remote
+
 
 @dataclass
 class Report:
@@ -144,7 +146,7 @@ class LiveTier:
 
     record: Tier
     hosts: list[str]
-    access: tuple[Inventory, Connections, Actions]  # the arguments of Remote
+    access: Access
     drain_seconds: int | None  # the operator's limit for a load balancer's connections
 
     @property

@@ -6,11 +6,11 @@ from functools import partial
 from typing import Any
 
 from bulkhead.cluster import valkey
-from bulkhead.cluster.programs import Program
+from bulkhead.cluster.programs import Program, last_line
 from bulkhead.config.footprint import Footprint
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import application_units
-from bulkhead.errors import Error, FailedError, RefusedError
+from bulkhead.errors import Error, FailedError, HostError, RefusedError
 from bulkhead.node.waiting import poll_until
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.membership import Membership
@@ -20,7 +20,6 @@ from bulkhead.operations.skeleton.service import (
     LiveTier,
     Report,
     Service,
-    wait_until_passes,
 )
 from bulkhead.operations.tiers.load_balancers.hold import Redirect, clients_held
 
@@ -49,6 +48,19 @@ class Caches(Remote):
             ),
         )
         return {name: state for name, state in states.items() if not isinstance(state, Error)}
+
+    def restart(self, host: str) -> None:
+        unit = Footprint.of_suffix(self._suffix).unit(UNIT)
+        self.work(host, f"systemctl daemon-reload && systemctl restart {unit}", 2 * START_SECONDS)
+
+    def wait_in_sync(self, host: str, seconds: float) -> None:
+        """Waits until the member is the primary or in sync with it."""
+        program, limit = MEMBER.of(self._suffix), seconds + TAKEOVER_SECONDS
+        result = program.run(
+            self._actions, self._hosts[host], "wait", "--wait", round(seconds), seconds=limit, check=False
+        )
+        if result.code:
+            raise HostError(host, last_line(result.stderr), hint=STATUS)
 
     def requests_held(self) -> AbstractContextManager[Redirect]:
         return clients_held(self._inventory, self._connections, (f"valkey{self._suffix}",))
@@ -99,11 +111,7 @@ class CacheService(Service):
         self._caches.work(host, self._start, START_SECONDS)
 
     def wait_healthy(self, host: str) -> None:
-        def require_in_sync() -> None:
-            if not self._in_sync([host]):
-                raise RefusedError("it is not in sync with the cache's primary.", hint=STATUS)
-
-        wait_until_passes(require_in_sync, host, START_SECONDS)
+        self._caches.wait_in_sync(host, START_SECONDS)
 
     def abandon(self, host: str, say: Callable[[str], None]) -> str:
         return f"Start its cache: {self._caches.command(host, f'sudo {self._start}')}"

@@ -2,7 +2,7 @@
 
 import shlex
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, contextmanager
 
@@ -18,9 +18,11 @@ from bulkhead.status.host_facts import HostFacts
 
 STATUS = "See the problem: bulkhead status"
 FOLLOW_SECONDS = 2.0
+RESUME = "sudo patronictl resume --wait"
+RESTART_PATRONI = "systemctl daemon-reload && systemctl restart patroni.service"
 # Patroni starts PostgreSQL as a standby, and promotes it once it has the lease.
-RESTART_PATRONI = f"""\
-systemctl daemon-reload && systemctl restart patroni.service || exit
+RESTART_ONLY_MEMBER = f"""\
+{RESTART_PATRONI} || exit
 until [ "$({patroni.PSQL} postgres --command 'SELECT pg_is_in_recovery()' 2>/dev/null)" = f ]; do
     sleep 0.1
 done"""
@@ -69,7 +71,8 @@ class OnlyMember(Members):
     """A single database host whose Patroni must restart, and PostgreSQL with it."""
 
     def switch(self, leader: str, candidate: str, seconds: float) -> str:
-        self.work(leader, shlex.join(["timeout", f"{seconds:g}", "sh", "-c", RESTART_PATRONI]), 2 * seconds)
+        command = shlex.join(["timeout", f"{seconds:g}", "sh", "-c", RESTART_ONLY_MEMBER])
+        self.work(leader, command, 2 * seconds)
         return ""
 
 
@@ -94,13 +97,14 @@ def cluster_of(nodes: Mapping[str, HostFacts], members: Members) -> patroni.Post
         raise RefusedError(f"PostgreSQL has {count}.", hint=STATUS)
     cluster = primaries[0].patroni.cluster
     if cluster.paused:
-        raise RefusedError(
-            "Patroni is paused, so it does not manage PostgreSQL.",
-            hint=f"Resume it: {members.command(primaries[0].host, 'sudo patronictl resume --wait')}",
-        )
+        raise paused_error(members.command(primaries[0].host, RESUME))
     if cluster.leader is None or cluster.leader.name != primaries[0].host:
         raise RefusedError("The members do not agree on the primary yet.", hint=STATUS)
     return cluster
+
+
+def paused_error(command: str) -> RefusedError:
+    return RefusedError("Patroni is paused, so it does not manage PostgreSQL.", hint=f"Resume it: {command}")
 
 
 def why_ineligible(name: str, nodes: Mapping[str, HostFacts], cluster: patroni.PostgresCluster) -> str:
@@ -110,14 +114,7 @@ def why_ineligible(name: str, nodes: Mapping[str, HostFacts], cluster: patroni.P
         return f"{name} is unreachable"
     if node.patroni is None:
         return f"Patroni does not respond on {name}"
-    member = next((replica for replica in cluster.replicas if replica.name == name), None)
-    if member is None:
-        return f"{name} is not in the cluster"
-    if not member.healthy:
-        return f"{name} is not streaming ({member.state})"
-    if not member.synchronous:
-        return f"{name} is not a synchronous standby yet"
-    return ""
+    return cluster.why_ineligible(name)
 
 
 def require_healthy(nodes: Mapping[str, HostFacts], members: Members) -> patroni.PostgresCluster:
@@ -128,10 +125,14 @@ def require_healthy(nodes: Mapping[str, HostFacts], members: Members) -> patroni
     assert primary is not None
     reasons = [why_ineligible(name, nodes, cluster) for name in nodes if name != primary.name]
     reasons += [f"etcd is not healthy on {name}" for name in nodes if not _has_etcd(nodes[name])]
-    problems = [reason for reason in reasons if reason]
-    if problems:
-        raise RefusedError(f"The database cluster cannot spare a member: {'; '.join(problems)}.", hint=STATUS)
+    require_no_problems(reasons)
     return cluster
+
+
+def require_no_problems(reasons: Iterable[str]) -> None:
+    """`reasons` has an empty string for each check that has passed."""
+    if problems := "; ".join(filter(None, reasons)):
+        raise RefusedError(f"The database cluster cannot spare a member: {problems}.", hint=STATUS)
 
 
 def _has_etcd(node: HostFacts) -> bool:

@@ -1,5 +1,6 @@
 """Promotes a standby without losing a commit."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from bulkhead.cluster import patroni
@@ -49,8 +50,13 @@ def plan(members: Members, host: str | None = None) -> Switchover | None:
     if not eligible:
         problems = "; ".join(reasons.values()) or "there is no other database host"
         raise RefusedError(f"No standby can take over from {primary.name}: {problems}.", hint=STATUS)
+    return to_least_lagging(cluster, eligible)
+
+
+def to_least_lagging(cluster: patroni.PostgresCluster, eligible: Iterable[str]) -> Switchover:
+    assert cluster.leader is not None
     candidate = min(eligible, key=lambda name: _lag(name, cluster))
-    return Switchover(primary.name, candidate, _lag(candidate, cluster))
+    return Switchover(cluster.leader.name, candidate, _lag(candidate, cluster))
 
 
 def _lag(name: str, cluster: patroni.PostgresCluster) -> int:
@@ -64,14 +70,19 @@ def _why_lagging(name: str, cluster: patroni.PostgresCluster) -> str:
     )
 
 
+def switch(planned: Switchover, members: Members, seconds: float) -> None:
+    """Returns when the candidate is the primary. It holds no requests, and needs only the old primary."""
+    if reason := members.switch(planned.leader, planned.candidate, seconds):
+        action = "restart" if planned.candidate == planned.leader else f"take over from {planned.leader}"
+        raise FailedError(f"{planned.candidate} did not {action}: {reason}.", hint=STATUS)
+
+
 def hand_over(planned: Switchover, members: Members) -> None:
     """Returns when the candidate accepts writes. If it is the primary itself, it restarts in place."""
     members.work(planned.leader, CHECKPOINT, HAND_OVER_SECONDS)
     prepared = members.prepare_follow(planned.leader, planned.candidate, HAND_OVER_SECONDS)
     with prepared as follow, members.clients_held() as redirect:
-        if reason := members.switch(planned.leader, planned.candidate, HAND_OVER_SECONDS):
-            action = "restart" if planned.candidate == planned.leader else f"take over from {planned.leader}"
-            raise FailedError(f"{planned.candidate} did not {action}: {reason}.", hint=STATUS)
+        switch(planned, members, HAND_OVER_SECONDS)
         follow()
         redirect(planned.leader, planned.candidate)
     try:
