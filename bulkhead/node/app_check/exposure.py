@@ -6,8 +6,8 @@ import importlib
 import re
 from collections.abc import Iterator
 
+from bulkhead.node.app_check.basic import files_with
 from bulkhead.node.app_check.model import Finding, Site, Value, in_overlay
-from bulkhead.node.release.settings_check import files_with
 
 SECRET = re.compile(
     r"(.*_)?(SECRET|PASSWORD|PASSPHRASE|TOKEN|PEPPER|(SECRET|PRIVATE|API|ACCESS|AES|MASTER|CRYPTO?)_?KEY)S?"

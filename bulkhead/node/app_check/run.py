@@ -7,10 +7,19 @@ import sys
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bulkhead.node.app_check import addresses, database, draft, exposure, state, trials, variables
+from bulkhead.node.app_check import (
+    addresses,
+    basic,
+    database,
+    draft,
+    exposure,
+    loader,
+    state,
+    trials,
+    variables,
+)
 from bulkhead.node.app_check.model import Finding, Site
 from bulkhead.node.app_check.variables import Reads
-from bulkhead.node.release import settings_check
 
 RULES = (
     *(
@@ -28,13 +37,13 @@ MIN_SECRET_LENGTH = 8  # a shorter value would also match ordinary words
 
 
 def findings(settings: Any, reads: Reads, cluster: Mapping[str, Any]) -> Iterator[Finding]:
-    basic = [Finding(*problem, is_certain=True) for problem in settings_check.problems(settings)]
-    yield from basic
+    values = loader.values_of(settings)
+    certain = [Finding(*problem, is_certain=True) for problem in basic.problems(values)]
+    yield from certain
     yield from reads.findings()
-    yield from variables.from_env_files(settings_check.GIVEN, reads.names)
-    values = {name: value for name, value in vars(settings._wrapped).items() if name.isupper()}
-    site = Site(values, vars(sys.modules["django.conf.global_settings"]), settings_check.GIVEN, **cluster)
-    reported = {finding.setting for finding in basic}
+    yield from variables.from_env_files(loader.GIVEN, reads.names)
+    site = Site(values, vars(sys.modules["django.conf.global_settings"]), loader.GIVEN, **cluster)
+    reported = {finding.setting for finding in certain}
     for rule in RULES:
         try:
             yield from (finding for finding in rule(site) if finding.setting not in reported)
@@ -64,7 +73,7 @@ def main(entry: str, request: Mapping[str, Any]) -> None:
         if is_draft := draft.IS_DRAFT in os.environ:
             lookups.record()
         errors: list[Exception] = []
-        settings = settings_check.load(entry, errors.append)
+        settings = loader.load(entry, errors.append)
         rows = lookups.findings()
         if settings is not None:
             rows += findings(settings, reads, request["cluster"])
@@ -76,4 +85,4 @@ def main(entry: str, request: Mapping[str, Any]) -> None:
             result["trials"] = [row | {"error": str(redacted(row["error"]))[:300]} for row in tried]
         return result
 
-    settings_check.print_and_exit(report)
+    loader.print_and_exit(report)

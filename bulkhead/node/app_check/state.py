@@ -9,8 +9,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from bulkhead.node.app_check.basic import files_with
 from bulkhead.node.app_check.model import Finding, Site, Value, in_overlay
-from bulkhead.node.release.settings_check import files_with
 
 SHARED_FILES = re.compile(r"UPLOAD|ATTACH|MEDIA|EXPORT|DOCUMENT|AVATAR|INDEX|HAYSTACK|STORAGE|BACKUP", re.I)
 HOST_FILES = re.compile(r"(^|[._])(TE?MP|CACHES?|LOGS?|LOGGING|DATA|SCRATCH|LOCK|SESSION)[._]", re.IGNORECASE)

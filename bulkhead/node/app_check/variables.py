@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterator, Mapping
 from types import FrameType
 from typing import Any
 
+from bulkhead.node.app_check.basic import source_files
 from bulkhead.node.app_check.model import Finding
-from bulkhead.node.release.settings_check import source_files
 
 _ASSIGNMENT = re.compile(r"^[ \t]*(?:export +)?([A-Za-z_]\w*)[ \t]*=", re.MULTILINE)
 DEVELOPMENT = re.compile(r"dev|devel|develop|development|local|debug|test|testing|sandbox", re.IGNORECASE)

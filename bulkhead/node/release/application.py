@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any, TextIO
 
+from bulkhead.node.app_check import loader
 from bulkhead.node.errors import Refusal
 from bulkhead.node.instance import command_line
 from bulkhead.node.release import marks, settings
@@ -74,32 +75,18 @@ def run(node: ApplicationHost, arguments: Sequence[str], release: str | None = N
         raise Refusal(f"{arguments[0]} cannot be run in release {release}: {error.strerror}") from None
 
 
-def check_program(request: Mapping[str, Any]) -> str:
-    """Python that runs node/app_check. It unloads the package, because the application may have its own."""
-    return (
-        f"import sys\nsys.path.insert(0, {str(Path(__file__).parents[3])!r})\n"
-        "from bulkhead.node.app_check.run import main\n"
-        f"del sys.path[0], sys.modules['bulkhead']\nmain(sys.argv[1], {request!r})\n"
-    )
-
-
-def check(node: ApplicationHost, release: str, entry: str, request: Mapping[str, Any] | None = None) -> None:
+def check(node: ApplicationHost, release: str, entry: str, request: Mapping[str, Any]) -> None:
     """Prints the problems of the settings that this entry point loads.
 
-    `request` has the `settings` to try and the facts of the `cluster`. Without it, only the basic rules run.
+    `request` has the `settings` to try and the facts of the `cluster`.
     """
-    own = request["settings"] if request else None
-    if request and own:
-        program = check_program(
-            {"cluster": request["cluster"], "secrets": list(own["secrets"]), "extras": request.get("extras")}
-        )
-    else:
-        program = Path(__file__).with_name("settings_check.py").read_text()
+    own = request["settings"]
+    facts = {"cluster": request["cluster"], "secrets": list(own["secrets"]), "extras": request.get("extras")}
     try:
         result = subprocess.run(
-            ["python", "-", entry],
+            ["python", "-"],
             **as_application(node, release, own=own),
-            input=program.encode(),
+            input=loader.program("run", entry, facts).encode(),
             timeout=CHECK_SECONDS,
             check=False,
         )

@@ -9,7 +9,7 @@ that runs. Background work can be drained: then no boot, converge or deploy star
 
     release receive ID < ORDER                                unpack and verify layers; list missing ones
     release configure ID < SETTINGS                           stage the settings for ID's next switch
-    release check ID MODULE:APPLICATION [< REQUEST]           list the problems of ID's Django settings
+    release check ID MODULE:APPLICATION < REQUEST             list the problems of ID's Django settings
     release analyse ID MODULE:APPLICATION [< SETTINGS]        what ID needs of the database's schema, as JSON
     release migrate ID MODULE:APPLICATION [--paused]          do that, with the application's own command
     release gate await|open|abort                             a paused migration waits at this gate
@@ -265,8 +265,7 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
             switch.settle(node)
             settings.discard_staged(node)
         case "check":
-            request = "" if sys.stdin.isatty() else sys.stdin.read()
-            check(node, args.id, args.entry, json.loads(request or "null"))
+            check(node, args.id, args.entry, json.load(sys.stdin))
         case "after":
             after(node, args.id, args.command)
         case "switch":

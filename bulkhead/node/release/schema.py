@@ -26,13 +26,13 @@ SHAPE = "models.json"  # in a release: the cached description of its models
 ANSWER_SECONDS = 300
 START_SECONDS = 30  # await_gate waits this long for `migrate` to start
 GRACE_SECONDS = 3  # and this long before it believes a result that is older than itself
-_LOAD = "import json, sys; from sitecustomize import load; check = load('release.settings_check')\n"
+_LOAD = "import json, sys; from sitecustomize import load; loader = load('app_check.loader')\n"
 ANSWER = _LOAD + (
     "request = json.load(sys.stdin)\n"
-    "check.print_and_exit(lambda: check.load(sys.argv[1]) and load('schema.commands').answer(request))"
+    "loader.print_and_exit(lambda: loader.load(sys.argv[1]) and load('schema.commands').answer(request))"
 )
 REVERSE = _LOAD + (
-    "check.load(sys.argv[1]) and load('schema.commands').reverse()\n"
+    "loader.load(sys.argv[1]) and load('schema.commands').reverse()\n"
     "import os; sys.stdout.flush(); os._exit(0)"  # the application may have started threads
 )
 # Any other command may be a script, or a management command that calls `migrate`.

@@ -9,8 +9,8 @@ import yaml
 from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.node.app_check.addresses import EXAMPLE, LOCAL, SITE_SETTING
+from bulkhead.node.app_check.basic import IMPORT_PATH, is_own_key
 from bulkhead.node.app_check.variables import DEVELOPMENT, STAGE, SWITCH
-from bulkhead.node.release.settings_check import IMPORT_PATH, is_own_key
 from bulkhead.projects.inspection import redis
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.environment import Variable, constant

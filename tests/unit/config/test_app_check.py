@@ -4,7 +4,7 @@ import pytest
 
 from bulkhead.config.description.checks import Checks
 from bulkhead.errors import RefusedError
-from bulkhead.node.release.application import check_program
+from bulkhead.node.app_check import loader
 from bulkhead.operations.releases.build import additions
 from bulkhead.operations.tiers.application.checks import judge
 from tests.unit.config.test_overlay import HOSTS, POSTGRES, Project
@@ -36,7 +36,7 @@ if LOCAL:
 def report(project, **extras):
     project.environment["SECRET_KEY"] = KEY
     request = {"cluster": {"names": HOSTS, "host_count": 3, "has_workers": True}, "secrets": ["SECRET_KEY"]}
-    result = project.run("-", project.entry, stdin=check_program(request | {"extras": extras}))
+    result = project.run("-", stdin=loader.program("run", project.entry, request | {"extras": extras}))
     assert KEY not in str(result)
     assert "hunter2" not in str(result)
     return result

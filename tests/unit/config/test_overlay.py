@@ -14,9 +14,9 @@ from bulkhead.config.backups import UploadsBucket
 from bulkhead.config.description.checks import Checks
 from bulkhead.config.description.derived_settings import derived_settings
 from bulkhead.errors import RefusedError
+from bulkhead.node.app_check import loader
 from bulkhead.node.application.command import BACKGROUND
 from bulkhead.node.build_release.release import add_modules
-from bulkhead.node.release import settings_check
 from bulkhead.operations.releases.build import modules
 from bulkhead.operations.releases.build.placeholders import PROVIDED
 from bulkhead.operations.tiers.application.checks import judge
@@ -40,6 +40,15 @@ import os
 from django.core.wsgi import get_wsgi_application
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.settings")
 application = get_wsgi_application()
+"""
+BASIC_PROBLEMS = f"""
+import sys
+sys.path.append({loader.ROOT!r})
+from bulkhead.node.app_check import basic, loader
+def report():
+    settings = loader.load(sys.argv[1])
+    return [] if settings is None else list(basic.problems(loader.values_of(settings)))
+loader.print_and_exit(report)
 """
 SHOW = """
 import json, pkgutil, sys
@@ -118,9 +127,9 @@ class Project:
         return self.run("-c", SHOW, self.entry)
 
     def problems(self) -> set[tuple[str, str]]:
-        problems = self.run("-", self.entry, stdin=Path(settings_check.__file__).read_text())
+        problems = self.run("-c", BASIC_PROBLEMS, self.entry)
         assert "published-in" not in str(problems)
-        return {(problem["check"], problem["setting"]) for problem in problems}
+        return {(check, setting) for check, setting, _ in problems}
 
 
 DERIVED = """

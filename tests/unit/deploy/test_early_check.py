@@ -9,8 +9,8 @@ from rollout_fakes import NEW, OLD
 
 from bulkhead.config.description.application import Application
 from bulkhead.errors import RefusedError
+from bulkhead.node.app_check import loader
 from bulkhead.node.app_check.draft import IS_DRAFT
-from bulkhead.node.release.application import check_program
 from bulkhead.operations.commands.deploy import early_check, target
 from bulkhead.operations.releases.build.run import find_or_build
 from bulkhead.operations.releases.build.source import SourceFile
@@ -66,8 +66,8 @@ def checked(python, root, settings, files=None, **parts):
 
     def load(values):
         result = subprocess.run(
-            [python, "-", project.entry],
-            input=check_program(request),
+            [python, "-"],
+            input=loader.program("run", project.entry, request),
             cwd=project.root,
             env=project.environment | {IS_DRAFT: "1", "SECRET_KEY": "abcdefghij" * 6, **values},
             capture_output=True,

@@ -8,7 +8,7 @@ import pytest
 from cluster_fakes import HOSTS, facts, gone, inventory
 
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.node.release import settings_check
+from bulkhead.node.app_check import basic
 from bulkhead.operations.commands import failover
 from bulkhead.operations.commands.drain import load_balancer
 from bulkhead.operations.commands.maintenance import load_balancers as maintenance
@@ -198,5 +198,5 @@ def test_commands_of_the_other_layout_are_refused_before_any_connection():
     ],
 )
 def test_settings_check_accepts_the_local_haproxy(monkeypatch, database_host, text, is_reported):
-    monkeypatch.setitem(settings_check.GIVEN, "DATABASE_HOST", database_host)
-    assert settings_check.is_unserved_localhost(text) == is_reported
+    monkeypatch.setitem(basic.GIVEN, "DATABASE_HOST", database_host)
+    assert basic.is_unserved_localhost(text) == is_reported

@@ -13,8 +13,8 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.places import project
 from bulkhead.errors import RefusedError
+from bulkhead.node.app_check import live, loader
 from bulkhead.node.app_check.variables import is_env_file
-from bulkhead.node.release import live_settings
 from bulkhead.operations.releases.build.local_files import cluster_variables
 from bulkhead.operations.releases.build.modules import STARTUP_FILE
 from bulkhead.operations.releases.manifest import PROGRAM
@@ -31,19 +31,19 @@ def unaccepted(inventory: Inventory, connections: Connections, host: Host) -> li
     application = inventory.checked_application()
     names = sorted(cluster_variables(application, inventory.variables.get("application_environment") or ()))
     entry = application.wsgi or application.asgi or ""
-    load = PROGRAM.of(host.suffix).command("run", "python", "-", entry, *names)
-    script = f"{archive.directory()}/bulkhead/node/release/live_settings.py"
+    program = loader.program("live", entry, names, root=archive.directory())
+    load = PROGRAM.of(host.suffix).command("run", "python", "-c", program)
     result = connections.run(
         host,
         f"cd {_home(inventory)}/current && [ ! -e {_mark(inventory)} ] && "
-        f"[ ! -e venv/lib/python3.*/site-packages/{STARTUP_FILE} ] && {load} <{script}",
+        f"[ ! -e venv/lib/python3.*/site-packages/{STARTUP_FILE} ] && {load}",
         timeout_seconds=LOAD_SECONDS,
         check=False,
     )
     changes = []
     for name, file in [] if result.code else json.loads(result.stdout):
         in_overlay = application.overlay and (project() / application.overlay / file).is_file()
-        if name == live_settings.STORAGE:
+        if name == live.STORAGE:
             changes.append(f"{name} from a directory to the bucket, which lacks that directory's files")
         elif is_env_file(posixpath.basename(file)) and not in_overlay:
             changes.append(f"{name} from its value in {file} to the cluster's")

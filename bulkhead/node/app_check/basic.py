@@ -1,26 +1,19 @@
-"""Loads a release's WSGI or ASGI module as its servers do, and checks Django's real settings.
-
-The release's own Python runs this, in the application's directory. It prints a JSON list of problems, each
-with `check`, `setting` and `message`, and never a value. node/app_check adds the rules that need to know
-the cluster.
-"""
+"""The rules that need no facts of the cluster: debug mode, keys, local services and the overlay."""
 
 from __future__ import annotations
 
-import importlib
-import json
 import os
 import re
 import sys
-import traceback
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
+
+from bulkhead.node.app_check.loader import GIVEN, MODULE
 
 Problem = tuple[str, str, str]  # the check, the setting's path, and the message
 
 OVERLAY = "bulkhead_settings"
-MODULE = "DJANGO_SETTINGS_MODULE"
 # Settings with a key that the application itself trusts. A placeholder for another service grants no access.
 KEY = re.compile(r"SECRET(_?KEY)?(S|_FALLBACKS)?$|(SIGNING|ENCRYPTION|HMAC|JWT|FERNET)_?KEYS?$")
 OF_ANOTHER_SERVICE = re.compile(
@@ -40,8 +33,6 @@ IMPORT_PATH = re.compile(r"[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)+\.[A-Za-z_]\w*")
 LARGEST_FILE_BYTES = 1_000_000
 SHORTEST_PART = 12  # a shorter key may be part of other text by chance
 DEEPEST = 8
-# Read before the application can add a .env file to it.
-GIVEN = dict(os.environ)
 
 
 def is_own_key(setting: str, names: Collection[str]) -> bool:
@@ -176,9 +167,7 @@ def uploads(values: Mapping[str, Any]) -> Iterator[Problem]:
         yield "uploads", "STORAGES.default", "uploads go to the host's disk, although there is a bucket"
 
 
-def problems(settings: Any) -> Iterator[Problem]:
-    # Not through `settings`, which refuses an empty SECRET_KEY.
-    values = {name: value for name, value in vars(settings._wrapped).items() if name.isupper()}
+def problems(values: Mapping[str, Any]) -> Iterator[Problem]:
     yield from overlay(values.get("SETTINGS_MODULE") or "settings.configure()")
     if values.get("DEBUG"):
         yield "debug", "DEBUG", "DEBUG is on, so error pages show source code and settings"
@@ -186,47 +175,3 @@ def problems(settings: Any) -> Iterator[Problem]:
     yield from keys(values)
     yield from services(values)
     yield from uploads(values)
-
-
-def load(entry: str, ignored: Callable[[Exception], None] = lambda _error: None) -> Any:
-    """Django's settings, or None if the application does not use Django. `ignored` gets a later error."""
-    module, _, name = entry.partition(":")
-    try:
-        getattr(importlib.import_module(module), name)
-    except Exception as error:
-        # With settings, it may only lack a table that the migrations will create.
-        if "django.conf" not in sys.modules or not sys.modules["django.conf"].settings.configured:
-            raise
-        ignored(error)
-    if "django.conf" not in sys.modules:
-        return None
-    settings = sys.modules["django.conf"].settings
-    return settings if settings.configured or (MODULE in os.environ and settings.INSTALLED_APPS) else None
-
-
-def main(entry: str) -> None:
-    def report() -> object:
-        settings = load(entry)
-        rows = problems(settings) if settings is not None else ()
-        return [dict(zip(("check", "setting", "message"), row, strict=True)) for row in rows]
-
-    print_and_exit(report)
-
-
-def print_and_exit(report: Callable[[], object]) -> None:
-    # The application's own output must not mix with the result.
-    result = os.fdopen(os.dup(1), "w")
-    os.dup2(2, 1)
-    code = 1
-    try:
-        json.dump(report(), result)
-        result.flush()
-        code = 0
-    except BaseException:
-        traceback.print_exc()
-    sys.stderr.flush()
-    os._exit(code)  # the application may have started threads
-
-
-if __name__ == "__main__":
-    main(sys.argv[1])

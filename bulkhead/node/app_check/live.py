@@ -1,19 +1,19 @@
 """Prints the settings of a live release that would have another value in a new build, as JSON.
 
-The release's own Python reads this from standard input, so it imports nothing of Bulkhead. It prints pairs
-of a name and the file that it comes from, and never a value.
+It prints pairs of a name and the file that it comes from, and never a value.
 """
 
 from __future__ import annotations
 
 import contextlib
 import importlib
-import json
 import os
 import re
 import sys
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
+
+from bulkhead.node.app_check import loader
 
 STORAGE = "STORAGES.default"
 ASSIGNMENT = re.compile(r"^[ \t]*(?:export +)?([A-Za-z_]\w*)[ \t]*=[ \t]*(.*)", re.MULTILINE)
@@ -41,22 +41,18 @@ def from_files(
 
 def changes(entry: str, names: Collection[str]) -> list[list[str]]:
     """`names`: the variables that a build removes from .env files."""
-    given, texts, storage = dict(os.environ), {}, ""
+    given, texts, storage = loader.GIVEN, {}, ""
     with contextlib.suppress(Exception):  # the description's entry point may be new
-        importlib.import_module(entry.partition(":")[0])
+        loader.load(entry)
     with contextlib.suppress(Exception):  # not every application uses Django
         settings = importlib.import_module("django.conf").settings
         storage = getattr(settings, "STORAGES", {}).get("default", {}).get("BACKEND", "")
         if sys.modules["django"].VERSION < (5, 1):
             storage = settings.DEFAULT_FILE_STORAGE
-        texts = {name: value for name, value in vars(settings._wrapped).items() if type(value) is str}
+        texts = {name: value for name, value in loader.values_of(settings).items() if type(value) is str}
     is_replaced = "UPLOADS_S3_OPTIONS" in given and re.fullmatch(r"django\..*\.FileSystemStorage", storage)
     return [*from_files(names, given, texts), *([[STORAGE, ""]] if is_replaced else [])]
 
 
-if __name__ == "__main__":
-    # The application's own output must not mix with the result.
-    result = os.fdopen(os.dup(1), "w")
-    os.dup2(2, 1)
-    print(json.dumps(changes(sys.argv[1], sys.argv[2:])), file=result, flush=True)
-    os._exit(0)  # the application may have started threads
+def main(entry: str, names: Collection[str]) -> None:
+    loader.print_and_exit(lambda: changes(entry, names))
