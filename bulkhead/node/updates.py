@@ -53,11 +53,16 @@ def pending() -> list[Update]:
     return parse(capture(["sh", "-c", SIMULATION]).stdout)
 
 
+def apt_state() -> str:
+    """A cache key that changes whenever the result of pending() may."""
+    return " ".join(str(path.stat().st_mtime_ns) for path in APT_STATE if path.exists())
+
+
 def cached_pending(wait_seconds: float) -> list[Update] | None:
     """Like pending(), but runs apt only after a change of the packages or lists, and at low priority.
 
     Returns None if apt needs longer than `wait_seconds`. It then finishes in the background."""
-    key = " ".join(str(path.stat().st_mtime_ns) for path in APT_STATE if path.exists())
+    key = apt_state()
 
     def cached() -> str | None:
         cached_key, _, output = (CACHE.read_text() if CACHE.exists() else "").partition("\n")
@@ -124,6 +129,11 @@ def outdated_units() -> list[str]:
     """System services that run a deleted or replaced executable or library, unless they need a reboot."""
     outdated = {unit for unit, process in _service_processes() if _runs_replaced_code(process)}
     return sorted(unit for unit in outdated if not _needs_reboot(unit))
+
+
+def restartable_units() -> list[str]:
+    """The outdated services that `bulkhead patch` restarts."""
+    return list(filter(is_restartable, outdated_units()))
 
 
 def is_restartable(unit: str) -> bool:

@@ -71,6 +71,17 @@ class Seen:
         ]
         return [replica["ip"] for replica in alive]
 
+    def report(self) -> dict[str, Any]:
+        """The facts for `bulkhead status` and the metrics."""
+        return {
+            "leads": self.leads,
+            "follows": self.follows,
+            "in_sync": self.in_sync,
+            "replicas": self.replicas,
+            "memory_bytes": int(self.facts["used_memory"]),
+            "memory_limit_bytes": int(self.facts["maxmemory"]),
+        }
+
 
 class Valkey:
     def __init__(self, user: str, password: str, suffix: str = SUFFIX) -> None:

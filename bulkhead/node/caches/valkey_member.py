@@ -216,15 +216,7 @@ def status(valkey: Valkey, members: Members) -> dict[str, Any]:
         primary: str | None = primary_of(members)
     except (OSError, EtcdError):
         primary = None
-    return {
-        "leads": info.leads,
-        "follows": info.follows,
-        "in_sync": info.in_sync,
-        "replicas": info.replicas,
-        "memory_bytes": int(info.facts["used_memory"]),
-        "memory_limit_bytes": int(info.facts["maxmemory"]),
-        "primary": primary,
-    }
+    return {**info.report(), "primary": primary}
 
 
 def wait(valkey: Valkey, members: Members, seconds: int) -> int:

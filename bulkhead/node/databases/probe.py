@@ -12,7 +12,6 @@ from typing import Any
 from bulkhead.node.files import PKI
 from bulkhead.node.probing import LIMIT, LoginError, Settings, ask, fetch, output
 
-LEDGER = "/bulkhead/ledger/"
 LEDGER_PAGE = 100  # entries
 WATCHDOG = pathlib.Path("/dev/watchdog")
 
@@ -76,29 +75,25 @@ def etcd_session(settings: Settings) -> Any:
 
 def operations(settings: Settings) -> dict[str, Any]:
     """The environment's lock, and its ledger from the application's last deploy or rollback on."""
+    from bulkhead.node.databases import ledger  # slow import
+
     gateway = etcd_session(settings)
-    from bulkhead.node.etcd_gateway import decode, encode, end_of
-
-    def search(key: str, **more: Any) -> Any:
-        return gateway.call("kv/range", key=encode(key), **more)
-
     # The latest entries first, in pages: the number of operations since the last deploy is not known before.
-    latest = {"limit": LEDGER_PAGE, "sort_order": "DESCEND", "sort_target": "KEY"}
-    end = encode(end_of(LEDGER))
+    latest: dict[str, Any] = {"limit": LEDGER_PAGE, "sort_order": "DESCEND", "sort_target": "KEY"}
+    end = ledger.END
     by_revision: dict[int, list[Any]] = {}
     reached_deploy = False
     while end and not reached_deploy:
-        page = search(LEDGER, range_end=end, **latest).get("kvs", [])
-        end = page[-1]["key"] if len(page) == LEDGER_PAGE else ""
-        for pair in page:
-            revision = int(decode(pair["key"]).split("/")[-2])
+        page = ledger.rows(gateway, end=end, **latest)
+        end = page[-1].key if len(page) == LEDGER_PAGE else ""
+        for row in page:
+            revision, entry = row.revision, row.entry
             if reached_deploy and revision not in by_revision:
                 break
-            entry = json.loads(decode(pair["value"]))
             by_revision.setdefault(revision, []).insert(0, entry)
             reached_deploy = reached_deploy or (
                 entry["event"] == "began"
                 and entry["operation"] in ("deploy", "rollback")
                 and entry.get("suffix", "") == settings.get("suffix", "")
             )
-    return {"lock": search("/bulkhead/lock"), "operations": sorted(by_revision.items())}
+    return {"lock": ledger.lock(gateway), "operations": sorted(by_revision.items())}

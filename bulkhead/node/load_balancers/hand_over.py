@@ -408,11 +408,13 @@ def certificates() -> dict[str, int]:
 
 def days_left(file: Path) -> int:
     """Whole days until expiry. Negative if the certificate has expired or the file is not one."""
-    output = run("openssl", "x509", "-noout", "-enddate", "-in", str(file), check=False)
-    if not output:
+    from bulkhead.node.tls import validity  # slow import
+
+    try:
+        _, expiry = validity(file.read_text(errors="replace"))
+    except (OSError, subprocess.CalledProcessError):
         return -1
-    expiry = datetime.strptime(output.strip(), "notAfter=%b %d %H:%M:%S %Y GMT").replace(tzinfo=UTC)
-    return (expiry - datetime.now(UTC)).days
+    return (datetime.fromtimestamp(expiry, UTC) - datetime.now(UTC)).days
 
 
 def report() -> dict[str, Any]:

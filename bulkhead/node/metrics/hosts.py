@@ -20,7 +20,7 @@ from bulkhead.node.object_stores import probe as garage
 from bulkhead.node.probes import node
 from bulkhead.node.probing import Settings
 from bulkhead.node.tls import validity
-from bulkhead.node.updates import APT_STATE, is_restartable, outdated_units, pending, reboot_reasons
+from bulkhead.node.updates import apt_state, pending, reboot_reasons, restartable_units
 
 # The service starts during a boot or a converge, which apt would slow down.
 _NOT_BEFORE = time.monotonic() + 120
@@ -83,13 +83,13 @@ def own_address(settings: Settings) -> Iterator[Sample]:
 def cache(_settings: Settings) -> Iterator[Sample]:
     login = settings_of(SUFFIX)  # on every run, because a rotation changes it
     try:
-        info = Valkey(login["user"], login["password"]).inspect()
+        report = Valkey(login["user"], login["password"]).inspect().report()
     except StoppedError:
         return  # unit_active reports that
-    yield gauge("cache_primary", info.leads)
-    yield gauge("cache_in_sync", info.leads or info.hears_primary)
-    yield gauge("cache_memory_bytes", int(info.facts["used_memory"]))
-    yield gauge("cache_memory_limit_bytes", int(info.facts["maxmemory"]))
+    yield gauge("cache_primary", report["leads"])
+    yield gauge("cache_in_sync", report["in_sync"])
+    yield gauge("cache_memory_bytes", report["memory_bytes"])
+    yield gauge("cache_memory_limit_bytes", report["memory_limit_bytes"])
 
 
 def object_store(settings: Settings) -> Iterator[Sample]:
@@ -120,15 +120,14 @@ def disk_budget(_settings: Settings) -> Iterator[Sample]:
 def updates(_settings: Settings) -> Iterator[Sample]:
     if time.monotonic() < _NOT_BEFORE:
         return
-    state = tuple(path.stat().st_mtime_ns for path in APT_STATE if path.exists())
-    for package in _security_updates(state):
+    for package in _security_updates(apt_state()):
         yield gauge("patch_pending", 1, name=f"update of {package}")
     if reboot_reasons():
         yield gauge("patch_pending", 1, name="reboot")
-    elif any(map(is_restartable, outdated_units())):
+    elif restartable_units():
         yield gauge("patch_pending", 1, name="restart of services")
 
 
 @functools.lru_cache(maxsize=1)
-def _security_updates(_apt_state: tuple[int, ...]) -> list[str]:
+def _security_updates(_apt_state: str) -> list[str]:
     return [update.name for update in pending() if update.security]

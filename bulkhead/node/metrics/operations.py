@@ -1,4 +1,4 @@
-"""Collector for the environment's lock and ledger (bulkhead/cluster/lock.py and ledger.py write them)."""
+"""Collector for the environment's lock and ledger."""
 
 from __future__ import annotations
 
@@ -10,13 +10,12 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bulkhead.node.databases import probe
-from bulkhead.node.etcd_gateway import Gateway, decode, encode, end_of
+from bulkhead.node.databases import ledger
+from bulkhead.node.etcd_gateway import Gateway, decode
 from bulkhead.node.files import PKI
 from bulkhead.node.metrics.gauges import Sample, gauge
 from bulkhead.node.probing import LIMIT, Settings
 
-LOCK = "/bulkhead/lock"
 RECENT = 20  # operations
 SUMMARY_CHARACTERS = 80
 # The commands under which a host may be down.
@@ -44,18 +43,17 @@ class Ledger:
     def __init__(self) -> None:
         self._gateway: Gateway | None = None
         self._operations: dict[int, Operation] = {}  # by the revision of their lock
-        self._next_key = probe.LEDGER
+        self._next_key = ledger.START
 
     def collect(self, settings: Settings) -> list[Sample]:
         # After an error the session is gone, and so is the cache: etcd may have been restored or rebuilt.
         gateway, self._gateway = self._gateway or self._connect(settings), None
         # The lock first: an operation records its end before it releases the lock.
-        locks = gateway.call("kv/range", key=encode(LOCK)).get("kvs", [])
-        for pair in _entries(gateway, self._next_key):
-            entry = json.loads(decode(pair["value"]))
-            operation = self._operations.setdefault(_revision(pair), Operation(entry, entry))
-            operation.last, operation.host = entry, entry.get("host") or operation.host
-            self._next_key = decode(pair["key"]) + "\0"
+        locks = ledger.lock(gateway).get("kvs", [])
+        for row in ledger.rows(gateway, self._next_key):
+            operation = self._operations.setdefault(row.revision, Operation(row.entry, row.entry))
+            operation.last, operation.host = row.entry, row.entry.get("host") or operation.host
+            self._next_key = row.key + "\0"
         self._operations = dict(sorted(self._operations.items())[-RECENT:])
         self._gateway = gateway
         return [*self._marks(), *(self._running(locks[0]) if locks else self._interrupted())]
@@ -63,11 +61,9 @@ class Ledger:
     def _connect(self, settings: Settings) -> Gateway:
         gateway = Gateway(settings["endpoint"], PKI + "ca.crt", LIMIT.seconds)
         gateway.sign_in(settings["user"], settings["password"])
-        keys = {
-            _revision(pair): pair["key"] for pair in _entries(gateway, probe.LEDGER, keys_only=True)[::-1]
-        }
+        first_keys = {row.revision: row.key for row in reversed(ledger.rows(gateway, keys_only=True))}
         self._operations = {}
-        self._next_key = decode(keys[sorted(keys)[-RECENT:][0]]) if keys else probe.LEDGER
+        self._next_key = first_keys[sorted(first_keys)[-RECENT:][0]] if first_keys else ledger.START
         return gateway
 
     def _marks(self) -> Iterator[Sample]:
@@ -96,17 +92,6 @@ class Ledger:
         for operation in list(self._operations.values())[-1:]:
             if operation.last["event"] != "ended":
                 yield gauge("operation_interrupted", 1, operation=_command(operation.first["operation"]))
-
-
-def _entries(gateway: Gateway, start: str, *, keys_only: bool = False) -> list[dict[str, str]]:
-    response = gateway.call(
-        "kv/range", key=encode(start), range_end=encode(end_of(probe.LEDGER)), keys_only=keys_only
-    )
-    return list(response.get("kvs", []))
-
-
-def _revision(pair: Mapping[str, str]) -> int:
-    return int(decode(pair["key"]).split("/")[-2])
 
 
 def _command(operation: str) -> str:

@@ -3,9 +3,9 @@
 import json
 from dataclasses import asdict
 
-from bulkhead.node.updates import is_restartable, outdated_units, pending, reboot_reasons
+from bulkhead.node.updates import pending, reboot_reasons, restartable_units
 
 
 def main(_request: object) -> None:
-    units = list(filter(is_restartable, outdated_units()))
+    units = restartable_units()
     print(json.dumps({"packages": [*map(asdict, pending())], "reboot": reboot_reasons(), "units": units}))
