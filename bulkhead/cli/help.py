@@ -42,6 +42,7 @@ PLACEHOLDERS = {
     "reason": "TEXT",
     "request": "ID",
     "since": "TIME",
+    "slower-than": "DURATION",
     "to": "TIME",
     "until": "TIME",
     "uploads": "URL",

@@ -18,6 +18,7 @@ from bulkhead.terminal.tasks import operation
     lines="Print at most this many of the last entries. Default: 50; with --since, 1000.",
     grep="Only messages that match this regular expression.",
     errors="Only errors, tracebacks and failed requests.",
+    slower_than="Only requests whose first byte took at least this long: 500ms, 2s.",
     request="Only this request or task, from the load balancer to the tasks that it sent.",
     pool="Only this pool and its requests.",
     queue="Only this queue's workers.",
@@ -33,6 +34,7 @@ def logs(
     lines: str | None = None,
     grep: str | None = None,
     errors: bool = False,
+    slower_than: str | None = None,
     request: str | None = None,
     pool: str | None = None,
     queue: str | None = None,
@@ -46,13 +48,13 @@ def logs(
     from bulkhead.operations.commands.logs.query import Options, hosts_of, query_of
     from bulkhead.operations.commands.logs.run import run
 
-    options = Options(since, until, lines, grep, errors, request, pool, queue, unit, follow)
+    options = Options(since, until, lines, grep, errors, request, pool, queue, unit, follow, slower_than)
     with connected(select=all_or_one(app)) as (inventory, connections):
         query = query_of(inventory, options, time.time())
-        ring = journal_receivers(inventory.everyone)
+        ring = {} if slower_than else journal_receivers(inventory.everyone)  # copies have no request log
         copies = {sender: inventory.host(receiver) for sender, receiver in ring.items()}
         return run(connections, hosts_of(inventory, target, options), query, as_json=json, copies=copies)
 
 
 logs.operand_anywhere = True
-logs.short_flags = {"lines": ["n"], "until": [], "app": []}  # as in journalctl and tail
+logs.short_flags = {"lines": ["n"], "until": [], "slower_than": [], "app": []}  # as in journalctl and tail

@@ -61,6 +61,11 @@ def _quantile(quantile: float, buckets: str) -> str:
     return f"histogram_quantile({quantile}, {buckets})"
 
 
+def _slow_path(metric: str, over_time: str = "sum") -> str:
+    series = f'bulkhead_slow_path_{metric}{{pool=~"$pool"}}'
+    return f"sum by (path, pool) ({over_time}_over_time({series}[$__range]))"
+
+
 _REQUESTS = 'bulkhead_requests_total{pool=~"$pool"}'
 _FAILED = 'bulkhead_requests_failed_total{pool=~"$pool"}'
 _LATENCY = 'bulkhead_request_duration_seconds_bucket{pool=~"$pool"}'
@@ -102,6 +107,16 @@ _REQUEST_PANELS = (
             *(Query(f"p{n}", _quantile(n / 100, _total(_LATENCY, "pool, le")), "s") for n in (50, 95, 99)),
         ),
         labels=("pool",),
+    ),
+    Panel(
+        "Slowest paths",
+        (
+            Query("Mean time", f"{_slow_path('seconds')} / {_slow_path('requests')}", "s"),
+            Query("Queries", f"round({_slow_path('queries')} / {_slow_path('counted_requests')})"),
+            Query("Query time", f"{_slow_path('query_seconds')} / {_slow_path('counted_requests')}", "s"),
+            Query("Slow requests in 5 min, peak", _slow_path("requests", "max")),
+        ),
+        labels=("path", "pool"),
     ),
 )
 

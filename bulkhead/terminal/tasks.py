@@ -36,7 +36,9 @@ class Task(fabric.tasks.Task):  # type: ignore[misc]  # Fabric has no types
 
     def arg_opts(self, name: str, default: str, taken_names: set[str]) -> dict[str, Any]:
         options: dict[str, Any] = super().arg_opts(name, default, taken_names)
-        return {**options, "names": [name, *self.short_flags[name]]} if name in self.short_flags else options
+        if name in self.short_flags:
+            options["names"] = [name.replace("_", "-"), *self.short_flags[name]]
+        return options
 
     def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Any]:
         texts = dict(self.help)

@@ -1,6 +1,6 @@
 """Runs a rendered load balancer with stand-ins for the application and Patroni, and loses the primary.
 
-    lost_primary.py DIRECTORY [--holds-reads|--for-good|--progress|--sites|--pooled|--stall|--pause]
+    lost_primary.py DIRECTORY [--holds-reads|--for-good|--progress|--sites|--pooled|--stall|--pause|--queries]
 
 Prints the responses' statuses as JSON. A request that reaches the application without a primary gets 500.
 With --progress, keeps the primary and prints the table `progress` at each stage of a slow request.
@@ -8,6 +8,7 @@ With --sites, keeps it too, and fills the share of a second site that has a logi
 With --pooled, prints whether a session with PgBouncer is closed when the primary is lost.
 With --stall, Patroni is silent for 6 s, and then until another member is the primary.
 With --pause, keeps the primary, and pauses the second site for a migration.
+With --queries, keeps it, and prints the query counts that the log and the client get.
 """
 
 import contextlib
@@ -55,6 +56,8 @@ class StandIn(http.server.BaseHTTPRequestHandler):
             released.wait(60)
         self.send_response(200 if has_primary.is_set() or self.path == "/readyz" else 500)
         self.send_header("Content-Length", "0")
+        for totals in self.headers.get("Totals", "").split():
+            self.send_header("X-Bulkhead-Queries", totals)
         self.end_headers()
 
     def respond_as_patroni(self) -> None:
@@ -175,6 +178,17 @@ def observe_pause(clients: ThreadPoolExecutor) -> dict[str, object]:
     return results | {"beyond the time": get()}
 
 
+def observe_queries() -> dict[str, object]:
+    sent = [{"Totals": "7,7 876,1500"}, {"Totals": "-1,-1"}, {"X-Bulkhead-Queries": "7,7"}]
+    received = [response_to("GET", "/", **headers).getheader("X-Bulkhead-Queries") for headers in sent]
+    log = wait_for("show events requests", r'(?s)("queries".*){3}')
+    events = [json.loads(line) for line in re.findall(r'\{.*"queries".*', log)]
+    return {
+        "log": [[event["queries"], event["milliseconds_queries"]] for event in events],
+        "client": received,
+    }
+
+
 def observe_pooled_session() -> dict[str, object]:
     with (
         socket.create_server(("127.0.0.1", int(sys.argv[-1]))) as pgbouncer,
@@ -218,6 +232,8 @@ def observe(clients: ThreadPoolExecutor) -> dict[str, object]:
         return observe_stall(clients)
     if "--pause" in sys.argv:
         return observe_pause(clients)
+    if "--queries" in sys.argv:
+        return observe_queries()
     if "--sites" in sys.argv:
         return observe_sites()
     if "--pooled" in sys.argv:

@@ -98,6 +98,10 @@ def test_switchover_waits_for_running_requests_but_not_for_streams_or_held_ones(
     assert counts == {"idle": 0, "running": 1, "one streaming, one held": 0, "finished": 0}
 
 
+def test_last_query_count_reaches_the_log_but_not_the_client(lose_primary) -> None:
+    assert lose_primary("--queries") == {"log": [[876, 1500], [-1, -1], [-1, -1]], "client": [None] * 3}
+
+
 def test_pause_holds_one_site_and_then_gives_the_maintenance_page(lose_primary):
     assert lose_primary("--pause", haproxy_sites=[BLOG]) == {
         "held": [200, 200],

@@ -24,7 +24,7 @@ from gunicorn.asgi.protocol import ASGIProtocol
 from gunicorn.asgi.websocket import WebSocketDisconnected
 from gunicorn.workers.gasgi import ASGIWorker
 
-from bulkhead.node.application import error_log, health, task_signals
+from bulkhead.node.application import error_log, health, query_count, task_signals
 from bulkhead.node.application.release_gate import POLL_SECONDS, Gate, divide, require_hooks, retire
 
 Message = MutableMapping[str, Any]
@@ -167,8 +167,9 @@ class Connection(ASGIProtocol):  # type: ignore[misc]  # Gunicorn is installed o
             if CHECK_HEADER in headers or await self.worker.slots.acquire(self, seconds):
                 self.calling = error_log.request_title(scope.get("method", scope["type"]), scope["path"])
                 request_id = headers.get(b"x-request-id", b"").decode("latin-1")
-                error_log.current.set(error_log.Work(self.calling, request_id))  # in this connection's task
-                await self.application(scope, receive, send)
+                work = error_log.Work(self.calling, request_id)
+                error_log.current.set(work)  # in this connection's task
+                await self.application(scope, receive, query_count.asgi(send, work))
             elif self.lost is None:
                 self.transport.write(QUEUE_TIMEOUT)
                 self.transport.close()
@@ -220,6 +221,7 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         self.requests: set[Connection] = set()  # new connections, and requests from the queue
         self.slots = Slots(self.worker_connections - 1)  # the other one is for health checks
         error_log.install()
+        query_count.install()
         task_signals.label_messages()
         super().run()
 

@@ -41,6 +41,8 @@ class Work:
     title: str
     request_id: str = ""
     task_id: str = ""
+    queries: int = 0  # see query_count.py
+    query_seconds: float = 0.0
     logged: list[BaseException] = field(default_factory=list)  # their tracebacks are in the journal
     unhandled: list[BaseException] = field(default_factory=list)
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from gunicorn.workers.gthread import ThreadWorker
 
-from bulkhead.node.application import error_log, health, task_signals
+from bulkhead.node.application import error_log, health, query_count, task_signals
 from bulkhead.node.application.release_gate import POLL_SECONDS, Gate, divide, require_hooks, retire
 
 CONNECTION_HEADER = "X-BULKHEAD-CONNECTION"
@@ -55,11 +55,11 @@ def with_cookies(cookies: health.Cookies, environ: dict[str, Any], start_respons
 
 @dataclass
 class Request:
-    name: str  # method and path
     conn: Any
     # The timeout starts with the view. For a stream it restarts when the client disconnects, because the
     # stream notices that only at its next write.
     since: float
+    work: error_log.Work
     is_streaming: bool = False
 
 
@@ -75,6 +75,7 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
         self.private, self.shared = divide(self.sockets)
         self.sockets, self.gate = self.private, Gate(self.log)
         error_log.install()
+        query_count.install()
         task_signals.label_messages()
         super().run()
 
@@ -85,7 +86,7 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
         elif CHECK_VARIABLE in environ:
             start_response = with_cookies(self.check_cookies, environ, start_response)
         try:
-            body = self.application(environ, start_response)
+            body = self.application(environ, query_count.wsgi(start_response, request.work))
         except Exception as error:
             error_log.report(error)
             raise
@@ -128,9 +129,10 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
             peer, peer_port, address, port = header[1].split()
             conn.client, conn.server = (peer, peer_port), (address, port)
         title = error_log.request_title(req.method, req.path)
-        request = self.requests[conn.sock] = Request(title, conn, time.monotonic())
         request_id = next((value for name, value in req.headers if name == "X-REQUEST-ID"), "")
-        error_log.current.set(error_log.Work(request.name, request_id))
+        work = error_log.Work(title, request_id)
+        self.requests[conn.sock] = Request(conn, time.monotonic(), work)
+        error_log.current.set(work)
         try:
             return super().handle_request(req, conn)
         except Exception as error:
@@ -147,7 +149,7 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
         for request in list(self.requests.values()):
             if given_up(request.conn):
                 if request.since < now - self.cfg.timeout:
-                    hung.append(request.name)
+                    hung.append(request.work.title)
             elif request.is_streaming:
                 request.since = now
         if not hung:

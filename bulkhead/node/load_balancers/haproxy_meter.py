@@ -18,7 +18,7 @@ from typing import Any
 
 from bulkhead.node.exposition import Histogram, header, sample
 from bulkhead.node.files import replace
-from bulkhead.node.load_balancers import request_log
+from bulkhead.node.load_balancers import request_log, slow_paths
 from bulkhead.node.load_balancers.traffic_window import WINDOW_SECONDS, Window
 
 SUMMARY = Path("/run/haproxy-meter/summary.json")
@@ -28,6 +28,14 @@ METRICS_EVERY = 5  # summaries
 BOUNDS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 CLASSES = ("2xx", "3xx", "4xx", "5xx", "other")
 MAX_PATH_CHARACTERS = 200
+# Gauges, because counters by path would grow without limit. Each has a key of the totals, and its divisor.
+SLOW_PATH_METRICS = {
+    "bulkhead_slow_path_requests": ("requests", 1, "Slow requests of the last 5 minutes."),
+    "bulkhead_slow_path_seconds": ("milliseconds", 1000, "Their time, without the wait for a thread."),
+    "bulkhead_slow_path_counted_requests": ("counted", 1, "Those whose queries were counted."),
+    "bulkhead_slow_path_queries": ("queries", 1, "Their database queries."),
+    "bulkhead_slow_path_query_seconds": ("query_milliseconds", 1000, "The time of those queries."),
+}
 
 
 class Counters:
@@ -54,6 +62,8 @@ class Meter:
         milliseconds = request_log.milliseconds(event)
         path = f"{event['method']} {event['path']}" if event["event"] == "request" else "connections"
         self._windows[pool].add(at, path[:MAX_PATH_CHARACTERS], status, milliseconds, failed=failed)
+        if totals := slow_paths.totals_of(event):
+            self._windows[pool].add_slow(slow_paths.without_ids(path)[:MAX_PATH_CHARACTERS], totals)
         if at >= self._started:
             counters, server = self._counters[pool], request_log.server_of(event)
             counters.requests[server, f"{status // 100}xx" if 200 <= status < 600 else "other"] += 1
@@ -85,6 +95,11 @@ class Meter:
         yield header(name := "bulkhead_failing_paths", "gauge", "Paths for which most requests fail.")
         for pool, traffic in summary["pools"].items():
             yield sample(name, sum(path["broken"] for path in traffic["paths"]), pool=pool)
+        for name, (key, divisor, description) in SLOW_PATH_METRICS.items():
+            yield header(name, "gauge", description)
+            for pool, traffic in summary["pools"].items():
+                for path, totals in traffic["slow"].items():
+                    yield sample(name, totals[key] / divisor, pool=pool, path=path)
         yield header(name := "bulkhead_traffic_meter_timestamp_seconds", "gauge", "When this was written.")
         yield sample(name, summary["at"])
 

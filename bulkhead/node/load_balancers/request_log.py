@@ -45,6 +45,16 @@ def milliseconds(event: dict[str, Any]) -> float:
     return float(sum(max(0, event.get(step, 0)) for step in steps))
 
 
+def is_slower(event: dict[str, Any], limit: int) -> bool:
+    return event["event"] == "request" and milliseconds(event) >= limit
+
+
+def slower_pattern(limit: int) -> str:
+    """For journalctl's --grep: a fast filter before is_slower(), by the first digit and the length."""
+    digits = str(limit)
+    return rf'"milliseconds_total": ?([{digits[0]}-9]|\d\d)\d{{{len(digits) - 1}}}'
+
+
 def is_loss(termination: str) -> bool:
     """Whether HAProxy's termination state means a loss on the server side: by the server or its timeout (S,
     s), by HAProxy (P, R, I), or by an operator or a failed check (D, U, K). PR is a deliberate response of

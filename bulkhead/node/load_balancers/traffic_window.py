@@ -6,9 +6,11 @@ from collections import Counter, deque
 from dataclasses import dataclass, field
 from typing import Any
 
+from bulkhead.node.load_balancers import slow_paths
+
 WINDOW_SECONDS = 300
 SLOT_SECONDS = 10
-MAX_PATHS = 200  # failures of further paths are counted together, under OTHER_PATHS
+MAX_PATHS = 200  # further paths are counted together, under OTHER_PATHS
 OTHER_PATHS = "other paths"
 REPORTED_PATHS = 10
 MIN_FAILURES = 10  # fewer do not raise a finding
@@ -23,6 +25,7 @@ class Slot:
     start: float
     latencies: Counter[int] = field(default_factory=Counter)  # requests by milliseconds, to two digits
     failures: Counter[str] = field(default_factory=Counter)  # by path
+    slow: dict[str, Counter[str]] = field(default_factory=dict)  # totals by path; see slow_paths.py
 
 
 @dataclass
@@ -66,6 +69,13 @@ class Window:
         state.successes += state.streak
         state.streak, state.at, state.status, state.position = 0, at, status, self._requests
 
+    def add_slow(self, path: str, totals: dict[str, int]) -> None:
+        """Call it after add()."""
+        slow = self._slots[-1].slow
+        if path not in slow and len(slow) >= MAX_PATHS:
+            path = OTHER_PATHS
+        slow.setdefault(path, Counter()).update(totals)
+
     def summary(self, now: float) -> dict[str, Any]:
         """`ongoing` counts the failures of the paths that are not known to work again."""
         self._slots = deque(slot for slot in self._slots if abs(now - slot.start) < WINDOW_SECONDS)
@@ -80,6 +90,7 @@ class Window:
             "failed": sum(failures.values()),
             "ongoing": sum(path["failed"] for path in paths if path["ongoing"]),
             "latencies": sorted(latencies.items()),
+            "slow": slow_paths.slowest((slot.slow for slot in self._slots), REPORTED_PATHS),
             "paths": sorted(paths, key=lambda path: (not path["broken"], not path["ongoing"]))[
                 :REPORTED_PATHS
             ],

@@ -160,6 +160,8 @@ def matches(entry: Entry, query: dict[str, Any]) -> bool:
     unit, request = entry["unit"], entry.get("request")
     if unit == OUTCOMES or (query["errors"] and not entry["error"]):
         return False
+    if query["slower_than"] and not (request and request_log.is_slower(request, query["slower_than"])):
+        return False
     if query["request"]:
         return query["request"] in (entry["request_id"], entry["task_id"])
     if query["pool"] and unit == request_log.IDENTIFIER:
@@ -181,6 +183,8 @@ def journals(query: dict[str, Any]) -> list[list[str]]:
     main = requests = grep
     if request := query["request"]:
         main, requests = [*grep, f"REQUEST_ID={request}", "+", f"TASK_ID={request}"], [f"--grep={request}"]
+    elif query["slower_than"]:
+        main = requests = grep or [f"--grep={request_log.slower_pattern(query['slower_than'])}"]
     elif query["errors"]:
         requests = grep or [f"--grep={request_log.FAILED}"]
     if query["units"] and not request and "kernel" not in query["units"]:

@@ -124,6 +124,12 @@ def test_only_probes_get_the_release_header(pool: Pool) -> None:
     assert lower(pool.ask("/", headers={"X-Bulkhead-Probe": "1"})[1])["x-bulkhead-release"] == "one"
 
 
+def test_queries_are_unknown_without_django(pool: Pool) -> None:
+    pool.start("one")
+    pool.switch("one")
+    assert lower(pool.ask("/")[1])["x-bulkhead-queries"] == "-1,-1"
+
+
 def test_the_old_release_finishes_its_requests_and_loses_none(pool: Pool) -> None:
     pool.start("old")
     pool.switch("old")

@@ -82,7 +82,13 @@ def test_hosts_and_groups():
 
 @pytest.mark.parametrize(
     ("line", "has_operand"),
-    [("app1 --errors", True), ("--errors app1", True), ("--request 0123456789ab", False), ("-s 1h", False)],
+    [
+        ("app1 --errors", True),
+        ("--errors app1", True),
+        ("--request 0123456789ab", False),
+        ("-s 1h", False),
+        ("--slower-than 2s", False),
+    ],
 )
 def test_the_operand_may_follow_options(line, has_operand, monkeypatch):
     monkeypatch.setattr("sys.argv", ["bulkhead", "logs", *line.split()])

@@ -19,6 +19,7 @@ DEFAULT_LINES, FOLLOW_LINES, PERIOD_LINES, MAX_LINES = 50, 10, 1000, 100_000
 CLOCK_SKEW_SECONDS = 60
 UNITS = {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}
 PERIOD = re.compile(r"-?(\d{1,6}) ?(s|min|m|h|d)(?: ago)?")
+LATENCY = re.compile(r"(\d{1,6}(?:\.\d+)?) ?(ms|s)")
 
 
 @dataclass(frozen=True)
@@ -30,6 +31,7 @@ class Query:
     until: int = 0
     grep: str = ""
     errors: bool = False
+    slower_than: int = 0  # milliseconds
     request: str = ""
     pool: str = ""  # several are separated by commas
     units: tuple[str, ...] = ()  # patterns
@@ -50,6 +52,7 @@ class Options:
     queue: str | None = None
     unit: str | None = None
     follow: bool = False
+    slower_than: str | None = None
 
 
 def query_of(inventory: Inventory, options: Options, now: float) -> Query:
@@ -80,6 +83,7 @@ def query_of(inventory: Inventory, options: Options, now: float) -> Query:
         until=until,
         grep=_pattern(options.grep),
         errors=options.errors,
+        slower_than=_slower_than(options),
         request=request,
         pool=_pool(inventory, options),
         units=_units(inventory, options),
@@ -95,6 +99,8 @@ def hosts_of(inventory: Inventory, target: str | None, options: Options) -> list
             groups.append("workers")
         if options.request:
             groups = ["load_balancers", "app_servers", "workers"]
+        if options.slower_than:
+            groups = ["load_balancers"]
         target = ",".join(groups) if groups and not options.unit else "all"
         return _select(inventory, target.split(","))
     for name in target.split(","):
@@ -165,6 +171,20 @@ def _time(option: str, text: str, now: float) -> tuple[int, int]:
     raise SettingsError(
         f"{option} must be a duration or a time in the past, not {text!r}.",
         hint=f"Examples: {option} 10m, {option} 2d, {option} 14:30, {option} '2026-11-22 14:30'.",
+    )
+
+
+def _slower_than(options: Options) -> int:
+    if options.slower_than is None:
+        return 0
+    if options.queue or options.unit:
+        raise SettingsError("--slower-than lists only requests.", hint="Remove --queue and --unit.")
+    match = LATENCY.fullmatch(options.slower_than)
+    if match and (milliseconds := round(float(match[1]) * (1000 if match[2] == "s" else 1))):
+        return milliseconds
+    raise SettingsError(
+        f"--slower-than must be a duration of at least 1ms, with its unit, not {options.slower_than!r}.",
+        hint="Examples: --slower-than 500ms, --slower-than 1.5s.",
     )
 
 

@@ -6,6 +6,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from bulkhead.node.load_balancers.slow_paths import SLOW_MILLISECONDS
 from bulkhead.status.pools import IN_SERVICE, Pool
 from bulkhead.status.tier import Section
 from bulkhead.status.tiers.app_servers.traffic import PoolTraffic, outcome
@@ -30,6 +31,16 @@ def _traffic(rows: tuple[PoolTraffic, ...]) -> RenderableType:
     if len(shown) < len(rows):
         table.add_row(f"{len(rows) - len(shown)} others", "0")
     return Group(table, *below)
+
+
+def _slow_paths(rows: list[PoolTraffic]) -> RenderableType:
+    table = columns("", "", "slow requests", "mean", "queries", "query time")
+    for row in rows:
+        for path in row.slow_paths:
+            queries = "" if path.queries is None else str(path.queries)
+            means = (_latency(path.mean_ms), queries, _latency(path.queries_ms))
+            table.add_row(row.pool, styled(path.path), str(path.requests), *means)
+    return Group(table, styled(f"  bulkhead logs --slower-than {SLOW_MILLISECONDS}ms", "cyan"))
 
 
 def _latency(milliseconds: int | None) -> str:
@@ -104,7 +115,9 @@ def _state(state: str) -> Text:
 
 
 def sections(view: View) -> list[Section]:
+    slow = [row for row in view.traffic if row.slow_paths]
     return [
         ("TRAFFIC, LAST 5 MIN", view.traffic, _traffic(view.traffic)),
+        ("SLOWEST PATHS, LAST 5 MIN", slow, _slow_paths(slow)),
         ("POOLS", view.pools or view.load_balancers, _pools(view)),
     ]

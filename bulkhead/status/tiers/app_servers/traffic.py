@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from bulkhead.config.problem import listed
+from bulkhead.node.load_balancers.slow_paths import slowest
 from bulkhead.node.load_balancers.traffic_window import MIN_FAILURES, WINDOW_SECONDS
 from bulkhead.status.codes import Code
 from bulkhead.status.judge import UNKNOWN, Judge
@@ -27,6 +28,17 @@ class FailingPath:
 
 
 @dataclass(frozen=True)
+class SlowPath:
+    """The slow requests for a path, and their means."""
+
+    path: str  # with its method
+    requests: int
+    mean_ms: int
+    queries: int | None  # None: not counted
+    queries_ms: int | None
+
+
+@dataclass(frozen=True)
 class PoolTraffic:
     pool: str
     requests: int
@@ -37,6 +49,7 @@ class PoolTraffic:
     p99_ms: int | None
     paths: tuple[FailingPath, ...]
     hint: str  # the command that shows why requests failed
+    slow_paths: tuple[SlowPath, ...]
 
 
 def traffic(judge: Judge) -> tuple[PoolTraffic, ...]:
@@ -75,7 +88,22 @@ def _pool(judge: Judge, pool: str, summaries: Sequence[Mapping[str, Any]]) -> Po
         judge.report(Code.path_failing, pool, message, hint)
     median, p95, p99 = (_percentile(latencies, percent) for percent in (50, 95, 99))
     per_second = round(requests / WINDOW_SECONDS, 2)
-    return PoolTraffic(pool, requests, per_second, failed, median, p95, p99, paths[:SHOWN_PATHS], hint)
+    slow = _slow_paths(summaries)
+    return PoolTraffic(pool, requests, per_second, failed, median, p95, p99, paths[:SHOWN_PATHS], hint, slow)
+
+
+def _slow_paths(summaries: Sequence[Mapping[str, Any]]) -> tuple[SlowPath, ...]:
+    paths = slowest((summary.get("slow", {}) for summary in summaries), SHOWN_PATHS)
+    return tuple(
+        SlowPath(
+            printable(path),
+            totals["requests"],
+            mean_ms=round(totals["milliseconds"] / totals["requests"]),
+            queries=round(totals["queries"] / totals["counted"]) if totals["counted"] else None,
+            queries_ms=round(totals["query_milliseconds"] / totals["counted"]) if totals["counted"] else None,
+        )
+        for path, totals in paths.items()
+    )
 
 
 def _merged(paths: Sequence[FailingPath]) -> tuple[FailingPath, ...]:
