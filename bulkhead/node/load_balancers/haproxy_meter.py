@@ -139,7 +139,7 @@ def main(arguments: list[str]) -> int:
         replace(SUMMARY, json.dumps(summary), mode=0o600)  # paths can contain tokens
         if metrics:
             with contextlib.suppress(OSError):  # on a full disk, the timestamp in the file shows its age
-                replace(METRICS, metrics)
+                replace(METRICS, metrics, mode=0o640, group="prometheus")
         rounds += 1
         reader.join(SUMMARY_SECONDS)
     print("journalctl has exited", file=sys.stderr)

@@ -13,6 +13,7 @@ from bulkhead.cluster.monitors import monitors_of
 from bulkhead.config import inventory
 from bulkhead.dashboard import data
 from bulkhead.dashboard.panels import PAGES
+from bulkhead.node.load_balancers.haproxy_meter import METRICS
 from bulkhead.status.outside import Connection, client_context
 from tests.lab_operator import bulkhead, healthy_status, on, status
 from tests.scenario import wait_until
@@ -88,3 +89,7 @@ def test_dashboard_names_the_path():
             return {path: queries for path, _pool, _mean, queries, *_ in table["rows"]}
 
         wait_until(lambda: queries_by_path().get(PATH) == 1, 60, "the dashboard names it", poll_seconds=3)
+
+
+def test_application_cannot_read_the_paths():
+    assert on("host1", f"runuser -u journal -- test -r {METRICS} || ls {METRICS}").strip() == str(METRICS)

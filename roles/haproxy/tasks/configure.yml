@@ -1,4 +1,9 @@
 ---
+- name: Create the group of the exporter that reads the meter's metrics
+  ansible.builtin.group:
+    name: prometheus
+    system: true
+
 - name: Write the programs and the maintenance page of each additional application
   bulkhead_files:
     files:
