@@ -89,7 +89,7 @@ COMMANDS = {
     "Settings": ("settings.unset", "settings.apply", "settings.import"),
     "Secrets": ("secrets", "secrets.edit", "secrets.rekey", "secrets.replace-ca", "secrets.recover"),
     "Cloud": ("cloud.plan", "cloud.apply", "cloud.replace", "cloud.destroy", "cloud.policies"),
-    "Inspect": ("queues", "volumes", "releases", "ledger", "app.warnings", "lb.invariants"),
+    "Inspect": ("queues", "volumes", "releases", "ledger", "app.runs", "app.warnings", "lb.invariants"),
     "Alerts": ("alerts.test", "silence"),
     "Hosts": (
         "patch",

@@ -3,8 +3,9 @@
 from invoke.collection import Collection
 from invoke.context import Context
 
-from bulkhead.cli.selection import ONE, one
+from bulkhead.cli.selection import ALL_OR_ONE, ONE, all_or_one, one
 from bulkhead.cli.session import connected, session
+from bulkhead.errors import SettingsError
 from bulkhead.terminal.tasks import operation
 
 
@@ -25,6 +26,7 @@ def inspect(_context: Context, where: str, ref: str | None = None, directory: st
     host="Host to run it on. Default: the first reachable one.",
     app=ONE,
     release="ID of a release on the hosts. Default: the live one, or else the newest.",
+    detach="Leave it running on the host, with its output in the logs.",
 )
 def run(
     _context: Context,
@@ -32,11 +34,26 @@ def run(
     host: str | None = None,
     app: str | None = None,
     release: str | None = None,
+    detach: bool = False,
 ) -> int:
     """Run a command on a host, with the application's settings."""
     from bulkhead.operations.commands.app_run import operate
 
-    return operate(command, host, release=release, select=one(app))
+    return operate(command, host, release=release, select=one(app), detach=detach)
+
+
+@operation(stop="Stop the run with this ID.", app=ALL_OR_ONE)
+def runs(_context: Context, stop: str | None = None, json: bool = False, app: str | None = None) -> int:
+    """List the detached runs of app.run, or stop one."""
+    from bulkhead.operations.commands import app_runs
+
+    if stop is not None and json:
+        raise SettingsError("--stop and --json are mutually exclusive.", hint="Remove one of them.")
+    with connected(select=all_or_one(app)) as (inventory, connections):
+        if stop is None:
+            return app_runs.show(inventory, connections, as_json=json)
+        app_runs.stop(inventory, connections, stop)
+        return 0
 
 
 @operation(try_="Also use each file storage, cache and broker once. Sends no mail and no task.", app=ONE)
@@ -107,4 +124,4 @@ def delete(_context: Context, name: str, yes: bool = False, dry_run: bool = Fals
         operate(*started, name)
 
 
-collection = Collection("app", inspect, check, warnings, run, restart, add, remove, delete)
+collection = Collection("app", inspect, check, warnings, run, runs, restart, add, remove, delete)

@@ -57,8 +57,8 @@ def hooked(environment: Mapping[str, str]) -> dict[str, str]:
     return {**environment, "PYTHONPATH": path}
 
 
-def run(node: ApplicationHost, arguments: Sequence[str], release: str | None = None) -> int:
-    """Runs a command in the current release, or in a staged one, and returns its exit code."""
+def for_command(node: ApplicationHost, release: str | None) -> dict[str, Any]:
+    """The subprocess arguments for an operator's command in the current release, or in a staged one."""
     if not release and marks.load(node, marks.PENDING):
         raise Refusal("this host has missed a deploy, and has not caught up yet; run: bulkhead status")
     release = release or node.current
@@ -66,12 +66,18 @@ def run(node: ApplicationHost, arguments: Sequence[str], release: str | None = N
         hint = command_line("deploy")
         raise Refusal(f"no release is in service here, so no command can run in it; run: {hint}")
     options = as_application(node, release, staged=release != node.current)
-    options["env"] = hooked(options["env"])
+    return options | {"env": hooked(options["env"])}
+
+
+def run(node: ApplicationHost, arguments: Sequence[str], release: str | None = None) -> int:
+    """Runs an operator's command, and returns its exit code."""
+    options = for_command(node, release)
     if terminal := os.environ.get("TERM"):
         options["env"] = {"TERM": terminal, **options["env"]}
     try:
         return subprocess.run(arguments, **options, check=False).returncode
     except (FileNotFoundError, PermissionError) as error:
+        release = release or node.current
         raise Refusal(f"{arguments[0]} cannot be run in release {release}: {error.strerror}") from None
 
 

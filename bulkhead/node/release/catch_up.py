@@ -18,7 +18,7 @@ from bulkhead.node.errors import Busy, Refusal
 from bulkhead.node.instance import SUFFIX
 from bulkhead.node.notify import notify
 from bulkhead.node.peers import PeerGroup, write_json
-from bulkhead.node.release import host, marks, rollout, settings, transfer
+from bulkhead.node.release import host, marks, rollout, runs, settings, transfer
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.marks import APPLIED, PENDING, DeployMark
 from bulkhead.node.release.switch import settle, switch
@@ -66,6 +66,8 @@ def accept(node: ApplicationHost, name: str, mark: DeployMark) -> None:
     else:
         print(f"missed the deploy of {release}: leaving service", flush=True)
         try:
+            if mark.get("paused"):
+                runs.stop(node)
             marks.save(node, PENDING, mark | {"changed": [], "error": ""})
         finally:  # also if the disk is full
             marks.leave_service(node)

@@ -36,6 +36,8 @@ that runs. Background work can be drained: then no boot, converge or deploy star
     release undrain                                           start it again
     release restart                                           for changed sockets: refuses requests meanwhile
     release list                                              releases and services, as JSON
+    release detach RUN [--release ID] < ARGUMENTS             start a command in a unit of its own
+    release runs [--stop RUN]                                 list those, as JSON, or stop one
     release prune --keep N                                    remove the oldest ones that nothing uses
     release retire [POOL ...]                                 remove all pools but these, or those described
 """
@@ -52,7 +54,7 @@ from dataclasses import asdict
 from typing import Any
 
 from bulkhead.node.errors import Refusal
-from bulkhead.node.release import host, marks, rollout, settings
+from bulkhead.node.release import host, marks, rollout, runs, settings
 from bulkhead.node.release.application import after, check, run
 from bulkhead.node.release.listing import listing
 from bulkhead.node.release.services import KINDS, PARTS
@@ -127,6 +129,10 @@ def parse_args(arguments: list[str]) -> argparse.Namespace:
     action = actions.add_parser("run")
     action.add_argument("--release", type=release_id, help="a staged release, instead of the current one")
     action.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
+    action = actions.add_parser("detach")
+    action.add_argument("run", metavar="RUN", help="8 hexadecimal digits")
+    action.add_argument("--release", type=release_id)
+    actions.add_parser("runs").add_argument("--stop", metavar="RUN")
     action = actions.add_parser("prune")
     _add_pruning(action)
     action = actions.add_parser("retire")
@@ -202,6 +208,10 @@ def run_action(args: argparse.Namespace, action: str) -> int:
             require_current(node, args.user, args.wait)
         case "run":
             return run(node, args.command[args.command[:1] == ["--"] :], args.release)
+        case "runs" if args.stop:
+            runs.stop(node, [args.stop])
+        case "runs":
+            print(json.dumps(runs.records(node)))
         case "analyse" | "migrate" | "gate" | "clean-up":  # the database has the lock for these
             run_schema_action(node, args)
         case _:
@@ -268,6 +278,8 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
             check(node, args.id, args.entry, json.load(sys.stdin))
         case "after":
             after(node, args.id, args.command)
+        case "detach":
+            runs.start(node, args.run, json.load(sys.stdin), args.release)
         case "switch":
             switch.switch(node, args.id, args.sha256)
         case "start":

@@ -8,7 +8,7 @@ from dataclasses import asdict
 from typing import Any
 
 from bulkhead.node.disks.budget import deploy_reserve_bytes
-from bulkhead.node.release import host, marks, rollout, settings, systemd, timers
+from bulkhead.node.release import host, marks, rollout, runs, settings, systemd, timers
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import KINDS
 
@@ -45,6 +45,7 @@ def listing(node: ApplicationHost) -> dict[str, Any]:
         "settings": settings.listing(node),
         "description": node.description,
         "timers": timers.listing(node.timers),
+        "runs": runs.running(node),
         "releases": {release: node.record(release) for release in node.installed()},
     }
 

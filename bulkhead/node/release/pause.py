@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import sync_directory
-from bulkhead.node.release import host, instances, marks, rollout, services, switch, systemd, timers
+from bulkhead.node.release import host, instances, marks, rollout, runs, services, switch, systemd, timers
 from bulkhead.node.release.drain import wait_for_runs
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.release.services import GATE_POLL_SECONDS, POOLS, WORKERS
@@ -34,6 +34,7 @@ def prepare(node: ApplicationHost, release: str, entry: str, *, is_return: bool 
     started = time.monotonic()
     instances.stop_others(node, [service for service in node.services if service.part == WORKERS], None)
     wait_for_runs(timers.running(node.timers), started)
+    runs.stop(node)  # one that lost only its session would open another, and write
 
 
 def close(node: ApplicationHost, release: str) -> None:

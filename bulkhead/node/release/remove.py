@@ -11,7 +11,7 @@ from collections.abc import Collection
 from subprocess import DEVNULL
 
 from bulkhead.node.application.memory_use import DROP_IN
-from bulkhead.node.release import host, layers, slices, static, systemd
+from bulkhead.node.release import host, layers, runs, slices, static, systemd
 from bulkhead.node.release.host import ApplicationHost
 from bulkhead.node.waiting import attempts
 
@@ -26,6 +26,7 @@ def prune(node: ApplicationHost, keep: int, spare_too: Collection[str] = (), *, 
     used = (
         {node.current, node.previous}
         | in_use(node)
+        | set(runs.running(node).values())
         | (set(spare_too) & set(node.installed()))
         | {release for _, release in host.running(node)}
         | {release for _, release in host.enabled(node)}

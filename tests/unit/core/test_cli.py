@@ -27,7 +27,7 @@ from bulkhead.terminal import screen, streams, tasks
 def test_command_names() -> None:
     assert set(namespace.task_names) == {
         "new", "app.inspect", "app.run", "secrets.generate", "check", "converge", "lab.up", "lab.down",
-        "app.add", "app.remove", "app.delete", "app.warnings",
+        "app.add", "app.remove", "app.delete", "app.warnings", "app.runs",
         "app.check", "app.restart", "settings.show", "settings.import", "secrets.set", "secrets.edit",
         "secrets.recover",
         "secrets.rekey", "secrets.replace-ca", "db.load", "maintenance.on", "maintenance.off",

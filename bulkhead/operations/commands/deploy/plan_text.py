@@ -136,6 +136,9 @@ def _schema(plan: DeployPlan) -> list[str]:
         shown += schema_impact(schema)
     if plan.has_own_database and (plan.changes_schema or (plan.migrate and schema.way == UNKNOWN)):
         shown.append("  no restore point: the database is outside the cluster")
+    fate = "is stopped by the pause" if plan.pauses else "continues in its own release"
+    for host, node in plan.nodes.items():
+        shown += [f"  the detached run {run} on {host} {fate}" for run in node.runs]
     return shown
 
 

@@ -29,6 +29,7 @@ from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.rolling import Entries, Plan, left_out, past_operations, roll, services_for
 from bulkhead.operations.skeleton.service import Report, Service
+from bulkhead.operations.tiers.application import runs
 from bulkhead.operations.tiers.catalog import services_of
 from bulkhead.operations.tiers.load_balancers.failover import deadline
 
@@ -97,6 +98,9 @@ def operate(operation: Operation, connections: Connections, request: Request) ->
             actions.lock.expect_outage()
         hosts = PatchedHosts(inventory, connections, actions)
         services = services_of(inventory, connections, actions, drain_seconds=seconds)
+        fate = "is stopped if that host reboots, and a switchover closes its database connections"
+        for line in runs.warnings(inventory, connections, fate):
+            operation.say(line)
         run(operation, hosts, services, request, past_operations(inventory, connections))
 
 

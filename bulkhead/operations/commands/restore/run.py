@@ -21,6 +21,7 @@ from bulkhead.config.problem import listed
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, HostError, RefusedError, SettingsError
 from bulkhead.operations.skeleton.moment import EXAMPLE, LATEST, Moment, moment_of, parse_target
 from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.operations.tiers.application import runs
 from bulkhead.operations.tiers.databases.restore import clients, history, plan
 from bulkhead.operations.tiers.databases.restore.cluster import Databases
 from bulkhead.operations.tiers.databases.restore.history import Entry, Progress
@@ -56,6 +57,9 @@ def operate(operation: Operation, connections: Connections, request: RestoreRequ
         databases = Databases(inventory, connections, actions)
         if request.to is None and (interrupted := history.progress(past)):
             databases.leave_out(interrupted.plan.absent)
+        fate = "loses its database connections, and may continue with the restored data"
+        for line in runs.warnings(inventory, connections, fate):
+            operation.say(line)
         run(operation, databases, request, past)
         if not operation.dry_run and operation.name.startswith(RESTORE):  # a recovery deploys a release next
             clients.record_release(inventory, connections, past, operation.say)

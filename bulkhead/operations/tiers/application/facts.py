@@ -145,6 +145,7 @@ def node_of(
         unfinished=rollout.get("release"),
         settles_on=rollout.get("fallback") or rollout.get("release"),
         is_paused=bool(rollout.get("paused")),
+        runs=tuple(listing.get("runs", ())),
     )
 
 

@@ -28,6 +28,7 @@ class AppNode:
     settles_on: str | None = None  # the release that it runs if nobody does
     is_paused: bool = False  # in that switch, for a migration
     reserve_bytes: int = 0  # of free_bytes, which releases must leave
+    runs: tuple[str, ...] = ()  # IDs of the detached commands that are running
 
     @property
     def starts_late(self) -> bool:
