@@ -22,9 +22,8 @@ def choose(name: str | None, commands: Sequence[str]) -> str | None:
     """Sets ANSIBLE_INVENTORY, and returns the environment. Without `name`, an existing value is kept."""
     for command in commands:
         if name is not None and command in FIXED and name not in FIXED[command]:
-            raise SettingsError(
-                f"{command} does not work on the environment {name!r}.", hint="Omit --environment."
-            )
+            hint = f"Run: bulkhead {command} {name}" if command == "secrets.rekey" else "Omit --environment."
+            raise SettingsError(f"{command} does not work on the environment {name!r}.", hint=hint)
     if set(commands) <= set(WITHOUT):
         return None
     project = places.project()

@@ -58,6 +58,7 @@ COMMAND_PLACEHOLDERS = {
     ("drill", "what"): "FAULT",
     ("lab.up", "hosts"): "COUNT",
     ("repos.move", "name"): "REPOSITORY",
+    ("secrets.rekey", "name"): "ENVIRONMENT",
     ("settings.unset", "names"): "NAME...",
 }
 
@@ -128,7 +129,7 @@ EXAMPLES = {
     "maintenance.on": "--allow 203.0.113.7",
     "maintenance.off": "",
     "db.load": "shop.dump",
-    "secrets.rekey": "",
+    "secrets.rekey": "production",
     "secrets.replace-ca": "--dry-run",
     "secrets.recover": "--dry-run",
     "secrets.edit": "",

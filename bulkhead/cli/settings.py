@@ -140,12 +140,12 @@ def edit(_context: Context) -> None:
     operate()
 
 
-@operation()
-def rekey(_context: Context) -> None:
-    """Change the vault password of all environments."""
+@operation(optional_operand="name", name="An environment, which then has a password of its own.")
+def rekey(_context: Context, name: str | None = None) -> None:
+    """Change the vault password of the project, or of one environment."""
     from bulkhead.projects.rekey import operate
 
-    operate()
+    operate(name or "")
 
 
 @operation()

@@ -252,7 +252,10 @@ class HostVariables(Lenient):
 
     ansible_host: SshAddress = Field(description="SSH address of the host.")
     ansible_port: SshPort = Field(22, description="SSH port of the host.")
-    ansible_user: SshUser = Field("bulkhead", description="SSH user. It needs sudo.")
+    ansible_user: SshUser | None = Field(
+        "bulkhead",
+        description="SSH user. It needs sudo. With `null`, your SSH configuration decides.",
+    )
     node_address: Address = Field(
         description="IP address of the host for the other hosts. Default: `ansible_host`."
     )

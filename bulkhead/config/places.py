@@ -122,6 +122,8 @@ def ansible_environment() -> dict[str, str]:
     password = project() / VAULT_PASSWORD
     if "ANSIBLE_VAULT_PASSWORD_FILE" not in os.environ:
         _refuse_executable_text(password)
+    configured = os.environ.get("ANSIBLE_VAULT_IDENTITY_LIST", "").split(",")
+    identities = ",".join(dict.fromkeys(filter(None, [*configured, *vault_identities()])))
     return {
         # The inventory in ansible.cfg is the lab with its usual hosts.
         **(lab_environment() if _is_lab_with_layout() else {}),
@@ -129,10 +131,36 @@ def ansible_environment() -> dict[str, str]:
         **({"ANSIBLE_VAULT_PASSWORD_FILE": str(password)} if password.is_file() else {}),
         "PYTHONWARNINGS": "ignore:DSA is deprecated",  # Ansible's import, which its users cannot change
         **os.environ,
+        **({"ANSIBLE_VAULT_IDENTITY_LIST": identities} if identities else {}),
         "BULKHEAD_PROJECT": str(project()),
         **(_MACOS if sys.platform == "darwin" else {"LC_ALL": "C.UTF-8"}),
         "PATH": programs,
     }
+
+
+def vault_identities() -> list[str]:
+    """The environments' own passwords that this operator has, as Ansible names them. All of them may decrypt,
+    because `db.copy` reads two environments."""
+    files = [file for directory in environments() if (file := directory / VAULT_PASSWORD).is_file()]
+    for file in files:
+        _refuse_executable_text(file)
+    return [f"default@{file}" for file in files]
+
+
+def own_vault_password(file: Path) -> Path | None:
+    """The password file of the environment that contains `file`, unless it uses the project's.
+
+    An operator may lack that file. The environment's .gitignore, which is committed, still names it."""
+    for directory in environments():
+        if file.resolve().is_relative_to(directory.resolve()):
+            own = directory / VAULT_PASSWORD
+            return own if own.is_file() or ignores_vault_password(directory) else None
+    return None
+
+
+def ignores_vault_password(directory: Path) -> bool:
+    file = directory / ".gitignore"
+    return file.is_file() and f"/{VAULT_PASSWORD}".encode() in file.read_bytes().splitlines()
 
 
 def _refuse_executable_text(file: Path) -> None:

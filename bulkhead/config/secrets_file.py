@@ -95,10 +95,8 @@ class SecretsFile:
             vault = False
             present = {"", *_texts(self.values)}
             new = [text for text in _texts(full) if text not in present and not isinstance(text, Encrypted)]
-            full = _replaced(
-                full,
-                {text: Encrypted(ciphertext) for text, ciphertext in zip(new, encrypted(new), strict=True)},
-            )
+            ciphertexts = map(Encrypted, encrypted(new, self.path))
+            full = _replaced(full, dict(zip(new, ciphertexts, strict=True)))
         file = replace(self, text=_edited(self.text, self.values, full), is_vault=self.is_vault or vault)
         if file.values != full:
             raise SettingsError(
@@ -108,7 +106,7 @@ class SecretsFile:
         return file
 
     def save(self) -> None:
-        text = encrypted([self.text.removeprefix(_MARK)])[0] if self.is_vault else self.text
+        text = encrypted([self.text.removeprefix(_MARK)], self.path)[0] if self.is_vault else self.text
         self.path.parent.mkdir(parents=True, exist_ok=True)
         replace_private(self.path, text)
 

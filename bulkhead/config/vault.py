@@ -2,9 +2,10 @@
 
 import contextlib
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
-from bulkhead.config.places import project
+from bulkhead.config.places import VAULT_PASSWORD, environments, own_vault_password, project, vault_identities
 from bulkhead.config.sources.ansible_runtime import running, setting
 from bulkhead.errors import FailedError
 
@@ -18,14 +19,22 @@ def is_vault(text: str) -> bool:
     return text.startswith("$ANSIBLE_VAULT;")
 
 
-def encrypted(texts: Sequence[str]) -> list[str]:
+def encrypted(texts: Sequence[str], file: Path | None = None) -> list[str]:
+    """`file`: where they will be stored, which decides on the password."""
     if not texts:
         return []
-    with _attempt("encrypt"):
+    with attempt("encrypt"):
         from ansible.errors import AnsibleError
         from ansible.parsing.vault import VaultLib, match_encrypt_secret
 
-        known, chosen = passwords(NEW_PROMPT), setting("DEFAULT_VAULT_ENCRYPT_IDENTITY")
+        own = own_vault_password(file) if file else None
+        if own and own.is_file():
+            known, chosen = passwords(entries=[f"default@{own}"]), None
+        elif own and setting("DEFAULT_VAULT_PASSWORD_FILE") == str(project() / VAULT_PASSWORD):
+            raise AnsibleError(f"{own.parent.name} does not use the project's password")
+        else:
+            entries = [entry for entry in _configured() if entry not in vault_identities()]
+            known, chosen = passwords(NEW_PROMPT, entries), setting("DEFAULT_VAULT_ENCRYPT_IDENTITY")
         if len(known) > 1 and not chosen:
             raise AnsibleError("There are several passwords. Choose one with ANSIBLE_VAULT_ENCRYPT_IDENTITY.")
         identity, password = match_encrypt_secret(known, chosen)
@@ -35,7 +44,7 @@ def encrypted(texts: Sequence[str]) -> list[str]:
 def decrypted(texts: Sequence[str]) -> list[str]:
     if not texts:
         return []
-    with _attempt("decrypt"):
+    with attempt("decrypt"):
         from ansible.parsing.vault import VaultLib
 
         vault = VaultLib(passwords(PROMPT))
@@ -43,21 +52,44 @@ def decrypted(texts: Sequence[str]) -> list[str]:
 
 
 def password_hint() -> str:
-    if (project() / REKEY_FILE).exists():
-        return "A change of the vault password was interrupted. Continue it: bulkhead secrets.rekey"
-    return "Check the vault password: ANSIBLE_VAULT_PASSWORD_FILE is the path of its file."
+    if (name := interrupted_rekey()) is not None:
+        command = f"bulkhead secrets.rekey {name}".strip()
+        return f"A change of the vault password was interrupted. Continue it: {command}"
+    hint = "Check the vault password: ANSIBLE_VAULT_PASSWORD_FILE is the path of its file."
+    for directory in environments():
+        if own := own_vault_password(directory):
+            state = "" if own.is_file() else ", which is missing"
+            hint += f" {directory.name} has its own, in {own.relative_to(project())}{state}."
+    return hint
 
 
-def passwords(prompts: Sequence[str] = ()) -> list[tuple[str, Any]]:
-    """The passwords that Ansible's settings name, each with its vault ID. Without any, it asks with
-    `prompts`. Call it inside `running()`. Raises AnsibleError if none can be read."""
+def rekey_file(environment: str) -> Path:
+    """`environment` is empty for the project's password."""
+    return project() / "-".join(filter(None, (REKEY_FILE, environment)))
+
+
+def interrupted_rekey() -> str | None:
+    """Its environment, which is empty for the project's password. None if there is none."""
+    names = ("", *(directory.name for directory in environments()))
+    return next((name for name in names if rekey_file(name).exists()), None)
+
+
+def _configured() -> list[str]:
+    file = setting("DEFAULT_VAULT_PASSWORD_FILE")
+    return [*setting("DEFAULT_VAULT_IDENTITY_LIST"), *([f"@{file}"] if file else [])]
+
+
+def passwords(prompts: Sequence[str] = (), entries: Sequence[str] | None = None) -> list[tuple[str, Any]]:
+    """The passwords that `entries` or Ansible's settings name, each with its vault ID. Without any, it asks
+    with `prompts`. Call it inside `running()`. Raises AnsibleError if none can be read."""
     from ansible.errors import AnsibleError
     from ansible.parsing.dataloader import DataLoader
     from ansible.parsing.vault import PromptVaultSecret, get_file_vault_secret
 
-    default, file = setting("DEFAULT_VAULT_IDENTITY"), setting("DEFAULT_VAULT_PASSWORD_FILE")
-    entries = [*setting("DEFAULT_VAULT_IDENTITY_LIST"), *([f"@{file}"] if file else [])]
-    if setting("DEFAULT_ASK_VAULT_PASS") or (prompts and not entries):
+    default = setting("DEFAULT_VAULT_IDENTITY")
+    asks = setting("DEFAULT_ASK_VAULT_PASS") and (prompts or entries is None)
+    entries = list(_configured() if entries is None else entries)
+    if asks or (prompts and not entries):
         entries.append("prompt")
     loaded: list[tuple[str, Any]] = []
     errors = []
@@ -82,7 +114,7 @@ def passwords(prompts: Sequence[str] = ()) -> list[tuple[str, Any]]:
 
 
 @contextlib.contextmanager
-def _attempt(action: str) -> Iterator[None]:
+def attempt(action: str) -> Iterator[None]:
     with running():
         from ansible.errors import AnsibleError
 

@@ -230,9 +230,13 @@ def _save(path: Path, values: Values, environment: str, *, vault: bool) -> None:
         kept = places.project() / ".ansible" / f"lost-secrets-{environment}.yml"
         kept.parent.mkdir(exist_ok=True)
         shutil.copy(path, kept)
-    if vault and not _has_password():
-        replace_private(places.project() / places.VAULT_PASSWORD, secrets.random_text(43) + "\n")
-        print(f"Generated {places.VAULT_PASSWORD}. Keep a copy, and give it to the other operators and CI.")
+    own = places.own_vault_password(path)
+    password = own or places.project() / places.VAULT_PASSWORD
+    is_elsewhere = not own and any(name.startswith("ANSIBLE_VAULT_") for name in os.environ)
+    if vault and not password.is_file() and not is_elsewhere:
+        replace_private(password, secrets.random_text(43) + "\n")
+        shown = password.relative_to(places.project())
+        print(f"Generated {shown}. Keep a copy, and give it to the other operators and CI.")
     secrets.write(path, values, vault=vault)
     print(f"Wrote {path}.")
 

@@ -1,4 +1,4 @@
-"""`bulkhead secrets.rekey`: encrypts the secrets of all environments with a new vault password."""
+"""`bulkhead secrets.rekey`: gives the project, or one environment, a new vault password."""
 
 import os
 import re
@@ -7,10 +7,18 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bulkhead.config.places import VAULT_PASSWORD, ansible_environment, project
+from bulkhead.config.places import (
+    VAULT_PASSWORD,
+    ansible_environment,
+    ansible_inventory,
+    environments,
+    ignores_vault_password,
+    own_vault_password,
+    project,
+)
 from bulkhead.config.private_file import replace_private
 from bulkhead.config.sources.ansible_runtime import running
-from bulkhead.config.vault import REKEY_FILE
+from bulkhead.config.vault import PROMPT, attempt, interrupted_rekey, password_hint, passwords, rekey_file
 from bulkhead.errors import FailedError, SettingsError
 
 if TYPE_CHECKING:
@@ -19,35 +27,34 @@ if TYPE_CHECKING:
 # A whole file or a single value, as a block or in quotes.
 _CIPHERTEXT = re.compile(r'(\$ANSIBLE_VAULT;[\w.;-]+)((?:(?:\r?\n *|\\n)[0-9a-f]+(?=\r?\n|\\n|"|\Z))+)')
 _LINE = re.compile("[0-9a-f]+")
-_OLD_PASSWORD_FILE = Path(REKEY_FILE).with_name("old-vault-password")
+_IGNORE = f"\n# This line also tells Bulkhead that the environment has its own password.\n/{VAULT_PASSWORD}\n"
 _GENERATED = frozenset((".ansible", ".cache", ".git", ".hg", ".lab", ".molecule", "node_modules"))
 _LARGEST_BYTES = 64 * 2**20  # a project may have database dumps
 
 
-def operate() -> None:
-    current, pending = project() / VAULT_PASSWORD, project() / REKEY_FILE
-    used = project() / ansible_environment().get("ANSIBLE_VAULT_PASSWORD_FILE", "")
-    if used != current or not current.is_file() or current.is_symlink() or os.access(current, os.X_OK):
-        raise SettingsError(
-            f"The vault password does not come from the plain file {current}.",
-            hint="Put it there, and unset ANSIBLE_VAULT_PASSWORD_FILE. Afterwards, move the new one back.",
-        )
+def operate(environment: str = "") -> None:
+    """With an environment, only its files get the new password, which is then its own."""
+    directory = _directory(environment)
+    current, pending = directory / VAULT_PASSWORD, rekey_file(environment)
+    shown = current.relative_to(project())
+    if interrupted_rekey() not in (None, environment):
+        raise SettingsError("Another password is being changed.", hint=password_hint())
+    old = _old_passwords(current, environment)
     password = pending.read_text().strip() if pending.exists() else secrets.token_urlsafe(32)
     with running():
         from ansible.parsing.vault import VaultLib, VaultSecret
-    vault = VaultLib(
-        [("default", VaultSecret(key)) for key in (password.encode(), current.read_bytes().strip())]
-    )
+    vault = VaultLib([("default", VaultSecret(key)) for key in (password.encode(), *old)])
+    kept = pending.with_name(pending.name.replace("new", "old", 1))
+    had_password = current.is_file()
     try:
-        texts = {file: _reencrypted(file, vault) for file in _encrypted_files()}
-        for file in sorted(set(_other_encrypted_files()) - texts.keys()):
-            try:
-                texts[file] = _reencrypted(file, vault)
-            except SettingsError:
-                print(f"Skipped {os.path.relpath(file)}, which {VAULT_PASSWORD} does not open")
+        texts = _environment_texts(directory, vault) if environment else _project_texts(vault)
         pending.parent.mkdir(exist_ok=True)
-        replace_private(project() / _OLD_PASSWORD_FILE, current.read_text())
+        if had_password:
+            replace_private(kept, current.read_text())
         replace_private(pending, f"{password}\n")
+        if environment and not ignores_vault_password(directory):
+            with (directory / ".gitignore").open("a") as ignored:
+                ignored.write(_IGNORE)
         for file, text in texts.items():
             mode = file.stat().st_mode
             replace_private(file, text)
@@ -55,10 +62,56 @@ def operate() -> None:
             print(f"Encrypted {os.path.relpath(file)}")
         pending.replace(current)
     except OSError as error:
-        raise FailedError(str(error), hint="Fix that, then continue: bulkhead secrets.rekey") from None
-    print(f"{VAULT_PASSWORD} has the new password. Give it to your password manager, the operators and CI.")
-    print(f"The old one is in {_OLD_PASSWORD_FILE}, for other branches and files outside the project.")
-    print("It still opens the secrets in Git's history, so replace those too: docs/team.md")
+        command = f"bulkhead secrets.rekey {environment}".strip()
+        raise FailedError(str(error), hint=f"Fix that, then continue: {command}") from None
+    print(f"{shown} has the new password. Give it to your password manager, the operators and CI.")
+    if had_password:
+        print(f"The old one is in {kept.relative_to(project())}, for other branches and copies.")
+    else:
+        print(f"Commit {shown.with_name('.gitignore')} with the secrets.")
+    print("The old password still opens the secrets in Git's history, so replace those too: docs/team.md")
+
+
+def _directory(environment: str) -> Path:
+    if not environment:
+        return project()
+    ansible_inventory(environment)  # reports a misspelt name
+    return project() / "inventories" / environment
+
+
+def _old_passwords(current: Path, environment: str) -> list[bytes]:
+    """An environment's files may have any password that the operator has."""
+    used = project() / ansible_environment().get("ANSIBLE_VAULT_PASSWORD_FILE", "")
+    is_plain = not current.is_symlink() and not os.access(current, os.X_OK)
+    if not is_plain or not (environment or (used == current and current.is_file())):
+        raise SettingsError(
+            f"The vault password does not come from the plain file {current}.",
+            hint="Put it there, and unset ANSIBLE_VAULT_PASSWORD_FILE. Afterwards, move the new one back.",
+        )
+    if not environment:
+        return [current.read_bytes().strip()]
+    with attempt("decrypt"):
+        return [secret.bytes for _, secret in passwords(PROMPT)]
+
+
+def _environment_texts(directory: Path, vault: VaultLib) -> dict[Path, str]:
+    """A link to a file elsewhere is left alone, because other environments may read that."""
+    files = {*_encrypted_files(), *_other_encrypted_files(directory)}
+    own = sorted(file for file in files if file.is_relative_to(directory.resolve()))
+    return {file: _reencrypted(file, vault) for file in own}
+
+
+def _project_texts(vault: VaultLib) -> dict[Path, str]:
+    for directory in filter(own_vault_password, environments()):
+        print(f"Skipped {directory.name}. For its own password, run: bulkhead secrets.rekey {directory.name}")
+    texts = {file: _reencrypted(file, vault) for file in _encrypted_files() if not own_vault_password(file)}
+    for file in sorted(set(_other_encrypted_files(project())) - texts.keys()):
+        try:
+            if not own_vault_password(file):
+                texts[file] = _reencrypted(file, vault)
+        except SettingsError:
+            print(f"Skipped {os.path.relpath(file)}, which {VAULT_PASSWORD} does not open")
+    return texts
 
 
 def _encrypted_files() -> list[Path]:
@@ -69,14 +122,14 @@ def _encrypted_files() -> list[Path]:
     return sorted(file for file in files if file.is_file() and b"$ANSIBLE_VAULT;" in file.read_bytes())
 
 
-def _other_encrypted_files() -> Iterator[Path]:
-    """Those anywhere in the project, such as keys that the `file` lookup reads."""
+def _other_encrypted_files(root: Path) -> Iterator[Path]:
+    """Those anywhere below `root`, such as keys that the `file` lookup reads."""
 
     def is_foreign(directory: Path) -> bool:
         markers = ("pyvenv.cfg", VAULT_PASSWORD)  # a virtual environment, another project
         return directory.name in _GENERATED or any(os.path.exists(directory / name) for name in markers)
 
-    for parent, directories, names in os.walk(project()):
+    for parent, directories, names in os.walk(root):
         directories[:] = [name for name in directories if not is_foreign(Path(parent, name))]
         for file in (Path(parent, name) for name in names):
             is_readable = (
@@ -100,6 +153,6 @@ def _reencrypted(file: Path, vault: VaultLib) -> str:
         return _CIPHERTEXT.sub(again, file.read_bytes().decode())
     except AnsibleError, UnicodeDecodeError:
         raise SettingsError(
-            f"{VAULT_PASSWORD} does not open {file}. Nothing was changed.",
+            f"The vault password does not open {file}. Nothing was changed.",
             hint="Correct the password, or move that file out of the project meanwhile.",
         ) from None

@@ -69,6 +69,7 @@ def start(node: ApplicationHost, run: str, arguments: Sequence[str], release: st
             **({"SupplementaryGroups": " ".join(node.groups)} if node.groups else {}),
             "WorkingDirectory": options["cwd"],
             "StandardInput": f"file:{request.name}",  # systemd opens it as root
+            "StandardOutput": "journal",
             "StateDirectory": f"{node.application}/runs",
             "KillMode": "mixed",
             "TimeoutStopSec": 30,  # the program kills the command earlier

@@ -26,7 +26,8 @@ def show(inventory: Inventory, connections: Connections, *, as_json: bool = Fals
         rows = [("run", "host", "started", "state", "command"), *map(_row, runs)]
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         for row in rows:
-            print(printable("  ".join(map(str.ljust, row, widths)).rstrip()))
+            cells = (cell.ljust(width) for cell, width in zip(row, widths, strict=True))
+            print(printable("  ".join(cells).rstrip()))
         print(f"\nFor the last one's output, run: bulkhead logs --unit {_name(runs[-1])}")
     else:
         print("No detached runs.")

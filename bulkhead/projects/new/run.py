@@ -96,6 +96,7 @@ def add_environment(name: str, request: Request) -> None:
     _report(directory, environment)
     print(f"Visitors need the user `team` and site_password. See it: bulkhead --env {name} secrets.edit")
     print("The application's secrets are random. Set those of other services with `secrets.set`.")
+    print(f"They have the project's vault password. For one of their own: bulkhead secrets.rekey {name}")
     print("\nNext:", *(f"bulkhead --env {name} {step}" for step in _next_steps(environment)), sep="\n  ")
 
 

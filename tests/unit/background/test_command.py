@@ -20,7 +20,7 @@ APPLICATION = {"name": "shop", "source": "../shop", "wsgi": "shop.wsgi:applicati
 def listing(current: str | None, *releases: str) -> dict[str, Any]:
     """`releases`: the oldest first."""
     records = {release: {"received": number} for number, release in enumerate(releases)}
-    return {"current": current, "releases": records, "behind": None}
+    return {"current": current, "releases": records, "behind": None, "drained": None}
 
 
 @pytest.fixture
@@ -107,3 +107,21 @@ def test_missing_release_is_refused(listings) -> None:
 def test_unclosed_quote_is_rejected() -> None:
     with pytest.raises(SettingsError, match="unclosed quote"):
         app_run.operate("echo 'a")
+
+
+@pytest.mark.usefixtures("down")
+def test_detached_run_avoids_a_drained_host_and_the_command_line(listings, monkeypatch, capsys) -> None:
+    calls = []
+
+    def run_when_idle(_program, _connections, host, *arguments, input, seconds):
+        calls.append((host.name, arguments, json.loads(input)))
+        return Result("", "", 0)
+
+    monkeypatch.setattr(type(app_run.PROGRAM), "run_when_idle", run_when_idle)
+    listings["app1"] = listings["app1"] | {"drained": {"by": "ann"}}
+    assert app_run.operate("echo '$HOME %i'", detach=True) == 0
+    ((host, (action, run), command),) = calls
+    assert (host, action, command) == ("app2", "detach", ["echo", "$HOME %i"])
+    assert f"--unit shop-run-{run}" in capsys.readouterr().out
+    app_run.operate("env", "app1", detach=True)
+    assert calls[-1][0] == "app1"

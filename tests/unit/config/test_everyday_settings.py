@@ -48,6 +48,7 @@ def test_secret_is_set_edited_and_never_shown(tmp_path, monkeypatch):
     assert "settings.apply" in bulkhead("secrets.set", "API_KEY", "--yes", stdin="hunter2")
     bulkhead("secrets", "edit", EDITOR="echo '[' >>", code=2)
     bulkhead("secrets", "edit", EDITOR="perl -i -pe s/hunter2/hunter3/")
+    bulkhead("secrets", "rekey", "production")
     bulkhead("secrets", "rekey")
     settings = {row.pop("name"): row for row in json.loads(bulkhead("settings", "--json"))["settings"]}
     assert settings["DJANGO_SECRET_KEY"] == {"origin": "the vault", "value": None}

@@ -188,6 +188,17 @@ def test_vault_is_rebuilt(cluster, capsys):
     assert (cluster.password.parent / ".ansible/lost-secrets-production.yml").read_text() == lost
 
 
+def test_lost_password_of_one_environment_is_replaced_by_its_own(cluster):
+    directory = cluster.file.parents[2]
+    (directory / ".gitignore").write_text("/.vault-password\n")
+    cluster.password.write_text("the project's")
+    recovery.operate(yes=True)
+    assert cluster.password.read_text() == "the project's"
+    assert secrets.read(cluster.file)["postgres_backup_key"] == OLD["postgres_backup_key"]
+    (directory / ".vault-password").unlink()
+    assert not recovery._readable(cluster.file)
+
+
 def test_ca_is_replaced_without_its_key(cluster):
     recovery.operate(yes=True)
     values, stages = secrets.read(cluster.file), []

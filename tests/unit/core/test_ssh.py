@@ -39,6 +39,13 @@ def test_settings_come_from_the_inventory(tmp_path: Path) -> None:
     )
 
 
+@pytest.mark.parametrize(("configured", "user"), [("bulkhead", "bulkhead"), (None, "ann")])
+def test_null_user_selects_the_personal_account(tmp_path: Path, configured: str | None, user: str) -> None:
+    file = tmp_path / "ssh_config"
+    file.write_text("User ann\n")
+    assert route_to(host(ansible_ssh_common_args=f"-F {file}", ansible_user=configured)).user == user
+
+
 def test_user_ssh_config_applies_without_settings() -> None:
     settings = ssh_settings(host())
     assert (settings.configuration, settings.user, settings.port, settings.key) == (None, None, None, None)

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.real_programs
 PROGRAMS = {
     "ssh": """#!/bin/bash
 echo ssh >> "$CALLS"
+echo "$@" > "$CALLS.ssh"
 while [[ $1 = -* ]]; do shift 2; done
 shift
 exec sh -c "$*"
@@ -79,6 +80,16 @@ def test_sudo_with_a_password_uses_the_default_stack(tmp_path: Path, variables: 
     output, calls = play(tmp_path, variables)
     assert "become=yes" in output, output
     assert calls == ["ssh", "python", "sudo", "python"]
+
+
+@pytest.mark.parametrize(("user", "is_passed"), [("ann", True), ("null", False)])
+def test_null_user_is_left_to_the_ssh_configuration(tmp_path: Path, user: str, is_passed: bool) -> None:
+    (tmp_path / "group_vars").mkdir()
+    (tmp_path / "group_vars/all.yml").write_text(f"ansible_user: {user}")
+    output, _ = play(tmp_path)
+    assert "become=yes" in output, output
+    options = (tmp_path / "calls.ssh").read_text().partition(" node ")[0].split()
+    assert ("-l" in options) == is_passed
 
 
 def test_a_connection_is_reset(tmp_path: Path) -> None:
