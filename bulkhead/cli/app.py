@@ -5,7 +5,6 @@ from invoke.context import Context
 
 from bulkhead.cli.selection import ALL_OR_ONE, ONE, all_or_one, one
 from bulkhead.cli.session import connected, session
-from bulkhead.errors import SettingsError
 from bulkhead.terminal.tasks import operation
 
 
@@ -45,15 +44,10 @@ def run(
 @operation(stop="Stop the run with this ID.", app=ALL_OR_ONE)
 def runs(_context: Context, stop: str | None = None, json: bool = False, app: str | None = None) -> int:
     """List the detached runs of app.run, or stop one."""
-    from bulkhead.operations.commands import app_runs
+    from bulkhead.operations.commands.app_runs import operate
 
-    if stop is not None and json:
-        raise SettingsError("--stop and --json are mutually exclusive.", hint="Remove one of them.")
     with connected(select=all_or_one(app)) as (inventory, connections):
-        if stop is None:
-            return app_runs.show(inventory, connections, as_json=json)
-        app_runs.stop(inventory, connections, stop)
-        return 0
+        return operate(inventory, connections, stop, as_json=json)
 
 
 @operation(try_="Also use each file storage, cache and broker once. Sends no mail and no task.", app=ONE)

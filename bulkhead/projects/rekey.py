@@ -103,7 +103,7 @@ def _environment_texts(directory: Path, vault: VaultLib) -> dict[Path, str]:
 
 def _project_texts(vault: VaultLib) -> dict[Path, str]:
     for directory in filter(own_vault_password, environments()):
-        print(f"Skipped {directory.name}. For its own password, run: bulkhead secrets.rekey {directory.name}")
+        print(f"Skipped {directory.name}, which has its own password")
     texts = {file: _reencrypted(file, vault) for file in _encrypted_files() if not own_vault_password(file)}
     for file in sorted(set(_other_encrypted_files(project())) - texts.keys()):
         try:

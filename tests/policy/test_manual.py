@@ -57,6 +57,8 @@ def unknown_arguments(invocation: str) -> list[str]:
     command, *rest = arguments
     if command not in options():
         return [command]
+    if command == "app.run" and rest[:1] == ["--detach"]:
+        rest = rest[1:]
     if command == "app.run" and rest and not rest[0].startswith("-"):
         return []  # the options belong to the application's command
     unknown, operands = [], []

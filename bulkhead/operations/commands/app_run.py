@@ -38,7 +38,7 @@ def operate(
             f"The command has an unclosed quote ({error}).", hint="Add the missing quote."
         ) from None
     if not arguments:
-        raise SettingsError("The command is empty.", hint="Example: bulkhead app.run python manage.py shell")
+        raise SettingsError("The command is empty.", hint="Name a program, such as: python manage.py shell")
     with cluster(select) as (inventory, connections):
         host, release = _choose(inventory, connections, name, release, avoid_drained=detach)
         if detach:

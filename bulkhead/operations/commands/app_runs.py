@@ -17,6 +17,16 @@ from bulkhead.terminal.text import printable
 STOP_SECONDS = 60
 
 
+def operate(inventory: Inventory, connections: Connections, run_id: str | None, *, as_json: bool) -> int:
+    """Stops the run with this ID, or else lists all. Returns the exit code."""
+    if run_id is None:
+        return show(inventory, connections, as_json=as_json)
+    if as_json:
+        raise SettingsError("--stop and --json are mutually exclusive.", hint="Remove one of them.")
+    stop(inventory, connections, run_id)
+    return 0
+
+
 def show(inventory: Inventory, connections: Connections, *, as_json: bool = False) -> int:
     """Returns the exit code, which is that of a failure if the list may be incomplete."""
     runs, errors = gather(inventory, connections)

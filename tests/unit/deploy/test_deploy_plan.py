@@ -52,6 +52,11 @@ def test_inconsistent_host_is_switched_again_without_a_migration(broken: Mapping
     assert (planned.hosts, planned.migrate) == (("app1",), ())
 
 
+def test_plan_names_detached_runs() -> None:
+    planned = make_plan(DEPLOY, TARGET, {"app1": node("app1", OLD, runs=("0123abcd",))})
+    assert "0123abcd on app1" in "\n".join(plan_text.lines(planned, settings_of(inventory(), {})))
+
+
 def test_plan_shows_steps_deadlines_and_failure_policy() -> None:
     hosts = nodes(names(3), has_queues=True)
     planned = make_plan(
