@@ -43,6 +43,7 @@ PLACEHOLDERS = {
     "request": "ID",
     "since": "TIME",
     "slower-than": "DURATION",
+    "stop": "ID",
     "to": "TIME",
     "until": "TIME",
     "uploads": "URL",
@@ -58,6 +59,7 @@ COMMAND_PLACEHOLDERS = {
     ("drill", "what"): "FAULT",
     ("lab.up", "hosts"): "COUNT",
     ("repos.move", "name"): "REPOSITORY",
+    ("secrets.rekey", "name"): "ENVIRONMENT",
     ("settings.unset", "names"): "NAME...",
 }
 
@@ -71,6 +73,7 @@ EXAMPLES = {
     "app.inspect": "../shop",
     "app.restart": "",
     "app.run": "python manage.py createsuperuser",
+    "app.runs": "--stop 5f3a9c1e",
     "app.warnings": "",
     "brokers.restart": "--dry-run",
     "check": "",
@@ -127,7 +130,7 @@ EXAMPLES = {
     "maintenance.on": "--allow 203.0.113.7",
     "maintenance.off": "",
     "db.load": "shop.dump",
-    "secrets.rekey": "",
+    "secrets.rekey": "production",
     "secrets.replace-ca": "--dry-run",
     "secrets.recover": "--dry-run",
     "secrets.edit": "",
