@@ -56,9 +56,8 @@ def _schedulers(cluster: Cluster, application: Application) -> Iterator[Problem]
             )
     # A scheduler class of the application's own may report to systemd.
     command = application.beat or ()
-    if _is_celery_beat(command) and not any(
-        argument.startswith(("-S", "--scheduler")) for argument in command
-    ):
+    has_own_class = any(argument.startswith(("-S", "--scheduler")) for argument in command)
+    if _is_celery_beat(command) and not has_own_class:
         yield Problem(
             cluster.at("beat"),
             "`celery beat` does not report when it is ready, so a deploy would refuse it",

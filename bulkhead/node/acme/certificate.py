@@ -83,5 +83,4 @@ def _in_file(text: str) -> Iterator[str]:
 
 
 def _openssl(*arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
-    command = ["openssl", *arguments]
-    return capture(command, input=stdin)
+    return capture(["openssl", *arguments], input=stdin)

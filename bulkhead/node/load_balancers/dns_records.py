@@ -112,13 +112,13 @@ def reconcile(
     published: set[tuple[str, int]] = set()
     errors = []
     for record_type, is_ipv6 in (("A", False), ("AAAA", True)):
-        healthy = {
-            address: verdicts.get(owners[address]) for address in owners if (":" in address) == is_ipv6
-        }
-        for name in names if healthy else ():
-            attempt = schedule.run(
-                (name, record_type), partial(update, driver, name, record_type, healthy), now
-            )
+        of_family = [address for address in owners if (":" in address) == is_ipv6]
+        if not of_family:
+            continue
+        healthy = {address: verdicts.get(owners[address]) for address in of_family}
+        for name in names:
+            action = partial(update, driver, name, record_type, healthy)
+            attempt = schedule.run((name, record_type), action, now)
             published.update(attempt.ttls.items())
             if attempt.error:  # the other names still fail over
                 errors.append(f"{name}: {attempt.error}")

@@ -107,10 +107,10 @@ def after(node: ApplicationHost, release: str, arguments: Sequence[str]) -> None
 def complete(
     node: ApplicationHost,
     command: Sequence[str],
-    setting: Mapping[str, Any],
+    options: Mapping[str, Any],
     label: str,
     consequence: str,
-    clock_start: Callable[[], float] = float,
+    clock_start: Callable[[], float] = lambda: 0.0,
 ) -> None:
     """Runs the command to completion, even if the caller is gone. `clock_start` may postpone the deadline."""
     started = time.time()
@@ -120,7 +120,7 @@ def complete(
         signal.signal(number, signal.SIG_IGN)
     with subprocess.Popen(
         command,
-        **setting,
+        **options,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
@@ -129,7 +129,7 @@ def complete(
         start_new_session=True,  # so that the deadline also stops a script's commands
     ) as process:
         relays = [
-            threading.Thread(target=copy, args=streams)
+            threading.Thread(target=_relay, args=streams)
             for streams in ((process.stdout, sys.stdout), (process.stderr, sys.stderr))
         ]
         for thread in relays:
@@ -152,7 +152,7 @@ def complete(
         raise Refusal(f"{label} exited with {code}, see above; {consequence}")
 
 
-def copy(source: IO[str], target: TextIO) -> None:
+def _relay(source: IO[str], target: TextIO) -> None:
     """Relays output. A migration that wrote directly to a disconnected caller would be killed."""
     for line in source:
         target.write(line)

@@ -55,13 +55,7 @@ def accept(node: ApplicationHost, name: str, mark: DeployMark) -> None:
     if expected is None:  # that deploy reached this host
         if not marks.load(node, PENDING):
             marks.save(node, APPLIED, mark)
-    elif (
-        not marks.load(node, PENDING)
-        and not mark.get("paused")
-        and not rollout.load(node)
-        and {node.current} | {instance for _, instance in host.enabled(node)} == {release}
-        and not changed_settings(node, settings.of_release(node, release), expected)
-    ):
+    elif not mark.get("paused") and _already_runs(node, release, expected):
         marks.save(node, APPLIED, mark)
     else:
         print(f"missed the deploy of {release}: leaving service", flush=True)
@@ -69,6 +63,14 @@ def accept(node: ApplicationHost, name: str, mark: DeployMark) -> None:
             marks.save(node, PENDING, mark | {"changed": [], "error": ""})
         finally:  # also if the disk is full
             marks.leave_service(node)
+
+
+def _already_runs(node: ApplicationHost, release: str, expected: dict[str, str]) -> bool:
+    """Whether this host runs only that release, with the expected settings."""
+    if marks.load(node, PENDING) or rollout.load(node):
+        return False
+    in_use = {node.current} | {instance for _, instance in host.enabled(node)}
+    return in_use == {release} and not changed_settings(node, settings.of_release(node, release), expected)
 
 
 def catch_up(node: ApplicationHost, group: PeerGroup, *, is_converged: bool = False) -> None:

@@ -191,7 +191,10 @@ def run_action(args: argparse.Namespace, action: str) -> int:
         case "list":
             print(json.dumps(listing(node), indent=2, sort_keys=True))
         case "lease":  # without the lock, which a step may hold for minutes
-            (rollout.renew_lease if args.change == "renew" else rollout.end_lease)()
+            if args.change == "renew":
+                rollout.renew_lease()
+            else:
+                rollout.end_lease()
         case "verify":
             from bulkhead.node.release.verify import verify  # as in change()
 
@@ -201,7 +204,8 @@ def run_action(args: argparse.Namespace, action: str) -> int:
 
             require_current(node, args.user, args.wait)
         case "run":
-            return run(node, args.command[args.command[:1] == ["--"] :], args.release)
+            command = args.command[1:] if args.command[:1] == ["--"] else args.command
+            return run(node, command, args.release)
         case "analyse" | "migrate" | "gate" | "clean-up":  # the database has the lock for these
             run_schema_action(node, args)
         case _:
@@ -213,12 +217,18 @@ def run_action(args: argparse.Namespace, action: str) -> int:
     return 0
 
 
+def _optional_input() -> Any:
+    """The JSON on standard input, or None if that is empty or a terminal."""
+    text = "" if sys.stdin.isatty() else sys.stdin.read()
+    return json.loads(text) if text else None
+
+
 def run_schema_action(node: host.ApplicationHost, args: argparse.Namespace) -> None:
     from bulkhead.node.release import schema  # as in change()
 
     match args.action:
         case "analyse":
-            own = json.loads(("" if sys.stdin.isatty() else sys.stdin.read()) or "null")
+            own = _optional_input()
             plan = schema.analyse(
                 node, args.id, args.entry, running=args.running, migrates=not args.no_command, own=own
             )

@@ -122,9 +122,8 @@ def hand_over(node: ApplicationHost, wanted: Sequence[Service], instance: str) -
     others = _others(node, wanted, instance, stopping=False)
     still_open = [(service, other) for service, other in others if service.has_gate]
     for _ in attempts(seconds=CLOSE_SECONDS, poll_seconds=services.GATE_POLL_SECONDS):
-        if not (
-            still_open := [(service, other) for service, other in still_open if service.is_accepting(other)]
-        ):
+        still_open = [(service, other) for service, other in still_open if service.is_accepting(other)]
+        if not still_open:
             break
     ungated = [(service, other) for service, other in others if service.competes]
     if units := [service.unit(other) for service, other in (*still_open, *ungated)]:

@@ -78,8 +78,8 @@ def migrate(
         if not command:
             return
         options = application.as_application(node, release)
-        # For whatever else the command does. A query that waits for a lock blocks every request behind it.
         cached = _cached(node, release, options)
+        # For whatever else the command does. A query that waits for a lock blocks every request behind it.
         options["env"] = {"PGOPTIONS": "-c lock_timeout=10s", **application.hooked(options["env"])}
         options["env"][gate.VARIABLE] = str(door.directory)
         seconds = node.migrate_deadline_seconds
@@ -191,7 +191,7 @@ def _cached(node: ApplicationHost, release: str, options: Mapping[str, Any]) -> 
 def _ask(
     node: ApplicationHost, release: str, entry: str, request: Mapping[str, Any], options: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """The answer of node/schema/commands.py. Empty unless this is a Django project on PostgreSQL."""
+    """The response of node/schema/commands.py. Empty unless this is a Django project on PostgreSQL."""
     cached = _cached(node, release, options)
     try:
         result = subprocess.run(

@@ -45,7 +45,7 @@ def collect(node: ApplicationHost) -> None:
     file."""
     if not node.static:
         node.static_link.unlink(missing_ok=True)
-        remove_all_but(None, node)
+        _remove_merged(node)
         return
     if is_collected(node):
         return
@@ -60,12 +60,12 @@ def collect(node: ApplicationHost) -> None:
     temporary.unlink(missing_ok=True)
     temporary.symlink_to(merged.name)
     os.replace(temporary, node.static_link)
-    remove_all_but(merged, node)
+    _remove_merged(node, keep=merged)
 
 
-def remove_all_but(made: pathlib.Path | None, node: ApplicationHost) -> None:
+def _remove_merged(node: ApplicationHost, keep: pathlib.Path | None = None) -> None:
     for other in node.directory.glob("static-*"):
-        if other != made:
+        if other != keep:
             shutil.rmtree(other)
 
 

@@ -8,6 +8,7 @@ import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from bulkhead.node.disks.budget import ReserveError, require_reserve, reserve_bytes, watched
 from bulkhead.node.object_stores.bucket import Bucket
@@ -77,35 +78,36 @@ class Settings:
 
 def load(file: Path = FILE) -> Settings:
     config = json.loads(file.read_text())
-    volumes = tuple(
-        Volume(
-            id=volume["id"],
-            path=Path(volume["path"]),
-            password=volume["password"],
-            stores=tuple(
-                Store(
-                    store["name"],
-                    store["location"],
-                    store["environment"],
-                    tuple(store["options"]),
-                    store.get("space_password", ""),
-                )
-                for store in volume["stores"]
-            ),
-            local=volume.get("local", False),
-            bucket=Bucket(volume["key"]) if "key" in volume else None,
-            standby_for=volume.get("standby_for", ""),
-            paired=volume.get("paired", False),
-            hourly=volume.get("hourly", False),
-        )
-        for volume in config["volumes"]
-    )
     return Settings(
-        volumes=volumes,
+        volumes=tuple(map(_volume, config["volumes"])),
         hour=config["hour"],
         kept_days=config["kept_days"],
         sample_bytes=config["sample_megabytes"] * 10**6,
         ca_file=config["ca_file"],
         user=config["user"],
         min_kept_days=config.get("min_kept_days"),
+    )
+
+
+def _volume(entry: Mapping[str, Any]) -> Volume:
+    return Volume(
+        id=entry["id"],
+        path=Path(entry["path"]),
+        password=entry["password"],
+        stores=tuple(map(_store, entry["stores"])),
+        local=entry.get("local", False),
+        bucket=Bucket(entry["key"]) if "key" in entry else None,
+        standby_for=entry.get("standby_for", ""),
+        paired=entry.get("paired", False),
+        hourly=entry.get("hourly", False),
+    )
+
+
+def _store(entry: Mapping[str, Any]) -> Store:
+    return Store(
+        name=entry["name"],
+        location=entry["location"],
+        environment=entry["environment"],
+        options=tuple(entry["options"]),
+        space_password=entry.get("space_password", ""),
     )

@@ -8,6 +8,7 @@ from posixpath import normpath
 from bulkhead.projects.inspection.settings import Part, Settings, Statement, in_production
 
 _ROOT = PurePosixPath("/source")
+_MAX_DEPTH = 30
 _FUNCTIONS = {"Path", "PurePath", "str", "fspath", "join", "dirname", "abspath", "realpath", "normpath"}
 _METHODS = {"resolve", "absolute", "joinpath", "as_posix", "path", "child"}
 
@@ -15,9 +16,9 @@ _METHODS = {"resolve", "absolute", "joinpath", "as_posix", "path", "child"}
 def directory(settings: Settings, name: str) -> PurePosixPath | None:
     """A setting's directory, relative to where commands run. None if it is elsewhere, or not known."""
     assignments = settings.current(name)
-    return _inside(
-        settings, _path(settings, assignments[0].value, assignments[0], 0) if assignments else None
-    )
+    if not assignments:
+        return None
+    return _inside(settings, _path(settings, assignments[0].value, assignments[0], 0))
 
 
 def directories_of(settings: Settings, endings: tuple[str, ...]) -> set[PurePosixPath]:
@@ -37,7 +38,9 @@ def directories_of(settings: Settings, endings: tuple[str, ...]) -> set[PurePosi
     }
     missing = set()
     for at in settings.statements:
-        for path in paths(at.value, at) if at.name and in_production(at.tests) else ():
+        if not (at.name and in_production(at.tests)):
+            continue
+        for path in paths(at.value, at):
             if inside := _inside(settings, path):
                 lacking = [parent for parent in reversed(inside.parents) if base / parent not in existing]
                 missing |= set(lacking[:1])
@@ -59,7 +62,7 @@ def _path(settings: Settings, node: ast.AST | None, at: Statement, depth: int) -
             return None
         return known[0].joinpath(*(str(part).lstrip("/") for part in known[1:]))
 
-    if depth > 30:
+    if depth > _MAX_DEPTH:
         return None
     match node:
         case ast.Constant(str(text)) if text:
@@ -90,7 +93,7 @@ def _path(settings: Settings, node: ast.AST | None, at: Statement, depth: int) -
             if isinstance(function, ast.Attribute) and name in _METHODS:
                 return joined([function.value, *arguments])
             if name in _FUNCTIONS:
-                return _up(joined(arguments), name == "dirname")
+                return _up(joined(arguments), 1 if name == "dirname" else 0)
             if isinstance(function, ast.Name) and settings.current(name, at):  # environ.Path
                 return joined([function, *arguments])
     return None

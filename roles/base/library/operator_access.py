@@ -21,7 +21,8 @@ def _read(path: str) -> str:
 def _fingerprints(module: AnsibleModule, keys: str) -> set[str]:
     if keys.startswith(("http://", "https://", "file://")):  # as in the module authorized_key
         keys = module.run_command(["curl", "-fsSL", "--max-time", "30", keys], check_rc=True)[1]
-    return set(_FINGERPRINT.findall(module.run_command(["ssh-keygen", "-l", "-f", "-"], data=f"{keys}\n")[1]))
+    _, listing, _ = module.run_command(["ssh-keygen", "-l", "-f", "-"], data=f"{keys}\n")
+    return set(_FINGERPRINT.findall(listing))
 
 
 def _login_fingerprints(module: AnsibleModule) -> set[str]:
@@ -31,7 +32,8 @@ def _login_fingerprints(module: AnsibleModule) -> set[str]:
         pid = parent[1]
         ancestors.append(f"_PID={pid}")
     options = ["--boot", "--identifier=sshd-session", "--output=cat", "--grep=^Accepted ", "--lines=1"]
-    return set(_FINGERPRINT.findall(module.run_command(["journalctl", *options, *ancestors])[1]))
+    _, log, _ = module.run_command(["journalctl", *options, *ancestors])
+    return set(_FINGERPRINT.findall(log))
 
 
 def _needs_our_sudoers(module: AnsibleModule, user: str) -> bool:
@@ -46,9 +48,8 @@ def _lost_access(module: AnsibleModule, user: str) -> str:
     if user in module.params["former_operators"]:
         return "its account. Remove it from base_former_operators, or converge as another operator"
     entries = [entry for entry in module.params["operators"] if entry["name"] == user]
-    if not any(module.boolean(entry.get("sudo", True)) for entry in entries) and _needs_our_sudoers(
-        module, user
-    ):
+    keeps_sudo = any(module.boolean(entry.get("sudo", True)) for entry in entries)
+    if not keeps_sudo and _needs_our_sudoers(module, user):
         return "sudo. List it in base_operators with sudo, or converge as another operator"
     if not entries:
         return ""

@@ -24,12 +24,12 @@ from bulkhead.operations.tiers.load_balancers.service import CHECK, LoadBalancer
 class Maintenance:
     """The work to do on a load balancer once its addresses have moved."""
 
-    description: str  # the description in the plan
+    description: str  # as the plan shows it
     commands: tuple[str, ...]
     seconds: float
     reboots: bool = False
     fixes: frozenset[str] = frozenset()  # invariants that it restores on that load balancer
-    closes_connections: bool = True  # closes the remaining connections
+    closes_connections: bool = True  # those that remain after the drain
 
 
 WORKS: Mapping[str, Maintenance] = {
@@ -127,9 +127,6 @@ def run(
         else Action(name, name, run_commands, drains=work.closes_connections or bool(addresses))
     )
     title = f"Each of these load balancers {work.description}, one at a time:"
-    roll(
-        operation,
-        Plan(
-            title, dict.fromkeys(hosts, ""), action, services, left_out=left_out or {}, details={"host": host}
-        ),
-    )
+    notes = dict.fromkeys(hosts, "")
+    plan = Plan(title, notes, action, services, left_out=left_out or {}, details={"host": host})
+    roll(operation, plan)

@@ -114,13 +114,14 @@ def _check_location(judge: Judge) -> None:
 def _row(repository: backups.Repository, verified_at: float | None, wal: backups.WalQueue) -> Backups:
     last = repository.backups[-1] if repository.backups else None
     lost = [(backup.lost_since, backup.ended) for backup in repository.backups if backup.lost_since]
+    ongoing = [(repository.lost_since, None)] if repository.lost_since else []
     return Backups(
         repository=repository.name,
         last=last.ended if last else None,
         kind=last.kind if last else "",
         first=repository.backups[0].ended if last else None,
         archived=repository.archived,
-        lost=(*lost, *([(repository.lost_since, None)] if repository.lost_since else [])),
+        lost=(*lost, *ongoing),
         running=repository.running,
         repository_bytes=sum(backup.repository_bytes for backup in repository.backups),
         verified=verified_at,

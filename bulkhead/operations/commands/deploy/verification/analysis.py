@@ -62,9 +62,8 @@ class Analysis:
         `on_error` is called while there are new errors, with whether they prolong the watch.
         """
         settings, adaptive = self._settings, self._settings.bake_ends_early
-        deadline = (
-            max((self._log.switched[host] for host in batch), default=unix_now()) + settings.bake_seconds
-        )
+        last_switch = max((self._log.switched[host] for host in batch), default=unix_now())
+        deadline = last_switch + settings.bake_seconds
         self._start(batch)
         was_over = False
         while True:
@@ -80,23 +79,22 @@ class Analysis:
             if stopping.is_set():
                 raise StoppedError
             troubled = [verdict for name, verdict in verdicts.items() if verdict.errors > self._errors[name]]
-            overtime = settings.bake_seconds * (adaptive and any(verdict.is_suspect for verdict in troubled))
+            is_suspect = any(verdict.is_suspect for verdict in troubled)
+            overtime = settings.bake_seconds if adaptive and is_suspect else 0
             remaining = deadline + overtime - unix_now()
             if troubled:  # any error is a reason to keep watching
                 on_error(bool(overtime))
             elif adaptive and not worse:
-                remaining = min(
-                    remaining, max(self._missing_seconds(batch), is_last * self._tasks.missing_seconds())
-                )
+                for_tasks = self._tasks.missing_seconds() if is_last else 0.0
+                remaining = min(remaining, max(self._missing_seconds(batch), for_tasks))
             is_over = remaining <= 0 and not is_pending
+            undecided = {name for name, verdict in verdicts.items() if verdict.kind != "good"}
             if not is_over:
                 stopping.wait(min(max(0 if troubled else remaining, SHORTEST_POLL_SECONDS), POLL_SECONDS))
                 self._read()
             elif not was_over:
-                self._read_the_rest()
-            elif not self._start_smoke_tests(
-                batch, {name for name, v in verdicts.items() if v.kind != "good"}
-            ):
+                self._read_last()
+            elif not self._start_smoke_tests(batch, undecided):
                 self._errors = Counter({name: verdict.errors for name, verdict in verdicts.items()})
                 return verdicts
             was_over = is_over
@@ -126,7 +124,7 @@ class Analysis:
             self._count_retries()
         tasks.result()
 
-    def _read_the_rest(self) -> None:
+    def _read_last(self) -> None:
         """Users do not notice retried requests, so counting them can wait until the end."""
         tasks = in_background(self._tasks.read, SHORTEST_POLL_SECONDS)
         self._count_retries()
@@ -212,8 +210,8 @@ def retries(first: Balancers, last: Balancers, pool: ServerPool, host: str) -> i
     for name in first.keys() & last.keys():
         before, now = (statistics[name].backend(pool.backend).get(host) for statistics in (first, last))
         if before and now:
-            # A smaller number: a reload has reset the counter.
-            total += now.asked_again - before.asked_again * (now.asked_again >= before.asked_again)
+            was_reset = now.asked_again < before.asked_again  # by a reload
+            total += now.asked_again if was_reset else now.asked_again - before.asked_again
     return total
 
 
@@ -222,4 +220,4 @@ def _decisive(users: Verdict, smoke_test: Verdict | None) -> Verdict:
     if smoke_test is None or (smoke_test.kind != "worse" and (users.errors or users.kind != "inconclusive")):
         return users
     counts = f"; {users.errors or 'none'} of {plural(users.requests, 'request')} from users failed"
-    return Verdict(smoke_test.kind, smoke_test.summary + counts * bool(users.requests))
+    return Verdict(smoke_test.kind, smoke_test.summary + (counts if users.requests else ""))

@@ -34,12 +34,12 @@ class TaskLog:
 
     def _new(self) -> list[Task]:
         """An old worker still finishes its tasks, and after a change of settings it has the same release."""
-        return [
-            task
-            for task in self._tasks
-            for release, since in [self.switched.get(task.host, (None, 0.0))]
-            if task.release == release and task.at - task.seconds > since
-        ]
+
+        def is_new(task: Task) -> bool:
+            release, since = self.switched.get(task.host, (None, 0.0))
+            return task.release == release and task.at - task.seconds > since
+
+        return list(filter(is_new, self._tasks))
 
     def missing_seconds(self) -> float:
         """Returns how long it is worth waiting for the first few tasks."""
@@ -61,9 +61,8 @@ def judge_tasks(new: Sequence[Task], baseline: Sequence[Task], margin: float) ->
     for name, tasks in (*by_name.items(), ("", new)):
         errors = sum(task.failed for task in tasks)
         usual = sum(failures[task.name] / (runs[task.name] or 1) for task in tasks) / len(tasks)
-        summary = (
-            f"{errors} of {len(tasks)} {f'runs of {name}' if name else 'tasks'} failed; baseline: {usual:.1%}"
-        )
+        subject = f"runs of {name}" if name else "tasks"
+        summary = f"{errors} of {len(tasks)} {subject} failed; baseline: {usual:.1%}"
         if errors >= LEAST_ERRORS and tail(errors, len(tasks), usual + margin) < CHANCE:
             return Verdict("worse", summary, errors)
     if errors == len(new) and usual < margin:

@@ -179,7 +179,8 @@ class Verifier:
         if not batch and not (is_last and self._tasks.switched):
             return {}
         names = (", ".join(batch) or "the workers") if len(batch) <= 4 else f"{len(batch)} hosts"
-        self._say(f"Watching {names} for {'up to ' * settings.bake_ends_early}{settings.bake_seconds} s")
+        up_to = "up to " if settings.bake_ends_early else ""
+        self._say(f"Watching {names} for {up_to}{settings.bake_seconds} s")
         pages = [in_background(self._server.pages, host) for host in batch[:1]]
         checks, warned = {host: self._checks[host] for host in batch}, threading.Event()
 
@@ -206,9 +207,8 @@ class Verifier:
             return dict.fromkeys(batch, "; ".join(broken))
         problems = {host: check.result() for host, check in checks.items() if check.done()}
         if not any(problems.values()):
-            problems = self._probe(
-                batch, thoroughly=any(verdicts[p.name].kind != "good" for p in self._pools if batch)
-            )
+            is_undecided = bool(batch) and any(verdicts[pool.name].kind != "good" for pool in self._pools)
+            problems = self._probe(batch, thoroughly=is_undecided)
         return {host: "; ".join(lines) for host, lines in problems.items() if lines}
 
     def _probe(self, batch: Sequence[str], *, thoroughly: bool) -> dict[str, list[str]]:

@@ -28,13 +28,15 @@ def load_patiently(load: Callable[[Sequence[str]], Pages], urls: Sequence[str]) 
     pages = dict(load(urls))
     for _ in range(RETRIES):
         if failing := [url for url, page in pages.items() if page.status >= 500]:
-            time.sleep(RETRY_SECONDS)  # so that a moment of overload does not decide
+            time.sleep(RETRY_SECONDS)  # polling interval
             pages |= load(failing)
     return pages
 
 
 def regressions(before: Pages, after: Pages, checks: Checks) -> list[str]:
     """Describes the pages that worked before, and are now broken."""
+    if checks.waives("page", ""):
+        return []
     worked = {url: after[url] for url, page in before.items() if page.status == OK}
     return [
         f"{url} worked before, and now {page.problem or f'returns {page.status}'}"
@@ -42,7 +44,6 @@ def regressions(before: Pages, after: Pages, checks: Checks) -> list[str]:
         if page.status >= 500
         or page.status == NOT_FOUND
         or (page.problem == LOOP and not checks.waives("redirect", ""))
-        if not checks.waives("page", "")
     ]
 
 
