@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from bulkhead.config.description.application import Application
 from bulkhead.config.problem import Problem, listed
-from bulkhead.node.application.timetable import timetable
+from bulkhead.node.application.schedule import parse_schedule
 from bulkhead.preflight.cluster import Cluster
 
 
@@ -35,7 +35,7 @@ def _cron_expressions(cluster: Cluster, application: Application) -> Iterator[Pr
     for kind in ("schedules", "timers"):
         for name, entry in getattr(application, kind).items():
             try:
-                timetable(entry.cron, entry.every_seconds)
+                parse_schedule(entry.cron, entry.every_seconds)
             except ValueError as error:
                 yield Problem(
                     cluster.at(kind, name, "cron"),
@@ -56,9 +56,8 @@ def _schedulers(cluster: Cluster, application: Application) -> Iterator[Problem]
             )
     # A scheduler class of the application's own may report to systemd.
     command = application.beat or ()
-    if _is_celery_beat(command) and not any(
-        argument.startswith(("-S", "--scheduler")) for argument in command
-    ):
+    has_own_class = any(argument.startswith(("-S", "--scheduler")) for argument in command)
+    if _is_celery_beat(command) and not has_own_class:
         yield Problem(
             cluster.at("beat"),
             "`celery beat` does not report when it is ready, so a deploy would refuse it",

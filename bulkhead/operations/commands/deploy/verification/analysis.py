@@ -37,7 +37,7 @@ class Analysis:
         balancers: Callable[[], Balancers],
     ) -> None:
         self._settings, self._pools, self._log, self._tasks = settings, pools, log, tasks
-        self._probes, self._ask_balancers = probes, balancers
+        self._probes, self._read_balancers = probes, balancers
         self._at_switch: dict[str, Future[Balancers]] = {}
         self._shares: list[float] = []  # of each batch so far, among the servers in service
         self._smoke_tests: dict[str, Future[Verdict]] = {}  # of the current batch, by pool
@@ -46,7 +46,7 @@ class Analysis:
         self.balancers: Balancers = {}  # their latest statistics
 
     def switched(self, hosts: Sequence[str]) -> None:
-        self._at_switch |= dict.fromkeys(hosts, in_background(self._ask_balancers))
+        self._at_switch |= dict.fromkeys(hosts, in_background(self._read_balancers))
 
     def watch(
         self,
@@ -62,9 +62,8 @@ class Analysis:
         `on_error` is called while there are new errors, with whether they prolong the watch.
         """
         settings, adaptive = self._settings, self._settings.bake_ends_early
-        deadline = (
-            max((self._log.switched[host] for host in batch), default=unix_now()) + settings.bake_seconds
-        )
+        last_switch = max((self._log.switched[host] for host in batch), default=unix_now())
+        deadline = last_switch + settings.bake_seconds
         self._start(batch)
         was_over = False
         while True:
@@ -80,23 +79,22 @@ class Analysis:
             if stopping.is_set():
                 raise StoppedError
             troubled = [verdict for name, verdict in verdicts.items() if verdict.errors > self._errors[name]]
-            overtime = settings.bake_seconds * (adaptive and any(verdict.is_suspect for verdict in troubled))
+            is_suspect = any(verdict.is_suspect for verdict in troubled)
+            overtime = settings.bake_seconds if adaptive and is_suspect else 0
             remaining = deadline + overtime - unix_now()
             if troubled:  # any error is a reason to keep watching
                 on_error(bool(overtime))
             elif adaptive and not worse:
-                remaining = min(
-                    remaining, max(self._missing_seconds(batch), is_last * self._tasks.missing_seconds())
-                )
+                for_tasks = self._tasks.missing_seconds() if is_last else 0.0
+                remaining = min(remaining, max(self._missing_seconds(batch), for_tasks))
             is_over = remaining <= 0 and not is_pending
+            undecided = {name for name, verdict in verdicts.items() if verdict.kind != "good"}
             if not is_over:
                 stopping.wait(min(max(0 if troubled else remaining, SHORTEST_POLL_SECONDS), POLL_SECONDS))
                 self._read()
             elif not was_over:
-                self._read_the_rest()
-            elif not self._start_smoke_tests(
-                batch, {name for name, v in verdicts.items() if v.kind != "good"}
-            ):
+                self._read_last()
+            elif not self._start_smoke_tests(batch, undecided):
                 self._errors = Counter({name: verdict.errors for name, verdict in verdicts.items()})
                 return verdicts
             was_over = is_over
@@ -126,7 +124,7 @@ class Analysis:
             self._count_retries()
         tasks.result()
 
-    def _read_the_rest(self) -> None:
+    def _read_last(self) -> None:
         """Users do not notice retried requests, so counting them can wait until the end."""
         tasks = in_background(self._tasks.read, SHORTEST_POLL_SECONDS)
         self._count_retries()
@@ -175,7 +173,7 @@ class Analysis:
 
     def _count_retries(self) -> None:
         """Counts the failed requests that HAProxy retried. Its log has them under the second server."""
-        self.balancers = self._ask_balancers()
+        self.balancers = self._read_balancers()
         self._retried = Counter()
         for host in self._log.switched.keys() & self._at_switch.keys():
             for pool in self._pools:
@@ -212,8 +210,8 @@ def retries(first: Balancers, last: Balancers, pool: ServerPool, host: str) -> i
     for name in first.keys() & last.keys():
         before, now = (statistics[name].backend(pool.backend).get(host) for statistics in (first, last))
         if before and now:
-            # A smaller number: a reload has reset the counter.
-            total += now.asked_again - before.asked_again * (now.asked_again >= before.asked_again)
+            was_reset = now.retries < before.retries  # by a reload
+            total += now.retries if was_reset else now.retries - before.retries
     return total
 
 
@@ -222,4 +220,4 @@ def _decisive(users: Verdict, smoke_test: Verdict | None) -> Verdict:
     if smoke_test is None or (smoke_test.kind != "worse" and (users.errors or users.kind != "inconclusive")):
         return users
     counts = f"; {users.errors or 'none'} of {plural(users.requests, 'request')} from users failed"
-    return Verdict(smoke_test.kind, smoke_test.summary + counts * bool(users.requests))
+    return Verdict(smoke_test.kind, smoke_test.summary + (counts if users.requests else ""))

@@ -23,18 +23,20 @@ PROTECTED = (401, 403, 405, TOO_MANY_REQUESTS)  # these say nothing about a page
 Pages = Mapping[str, Page]  # by URL
 
 
-def load_patiently(load: Callable[[Sequence[str]], Pages], urls: Sequence[str]) -> Pages:
+def load_with_retries(load: Callable[[Sequence[str]], Pages], urls: Sequence[str]) -> Pages:
     """Loads a page again while it has a server error, so that a moment of overload does not decide."""
     pages = dict(load(urls))
     for _ in range(RETRIES):
         if failing := [url for url, page in pages.items() if page.status >= 500]:
-            time.sleep(RETRY_SECONDS)  # so that a moment of overload does not decide
+            time.sleep(RETRY_SECONDS)  # polling interval
             pages |= load(failing)
     return pages
 
 
 def regressions(before: Pages, after: Pages, checks: Checks) -> list[str]:
     """Describes the pages that worked before, and are now broken."""
+    if checks.waives("page", ""):
+        return []
     worked = {url: after[url] for url, page in before.items() if page.status == OK}
     return [
         f"{url} worked before, and now {page.problem or f'returns {page.status}'}"
@@ -42,7 +44,6 @@ def regressions(before: Pages, after: Pages, checks: Checks) -> list[str]:
         if page.status >= 500
         or page.status == NOT_FOUND
         or (page.problem == LOOP and not checks.waives("redirect", ""))
-        if not checks.waives("page", "")
     ]
 
 
@@ -59,12 +60,12 @@ class Visit:
         """Describes the pages with a server error, whether or not they worked before."""
         if self._checks.waives("page", ""):
             return []
-        pages = load_patiently(self._load, self._urls) if reload or self._after is None else self._after
+        pages = load_with_retries(self._load, self._urls) if reload or self._after is None else self._after
         return [f"{url} returns {page.status}" for url, page in pages.items() if page.status >= 500]
 
     def after(self, say: Callable[[str], None], known: KnownWarnings | None = None) -> list[str]:
         """Prints the warnings, and returns the regressions."""
-        pages = self._after = load_patiently(self._load, self._urls)
+        pages = self._after = load_with_retries(self._load, self._urls)
         broken = regressions(self._before, pages, self._checks)
         if broken or not pages:
             return broken
