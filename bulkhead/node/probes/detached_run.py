@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node.application.command import Command, how_it_ended
+from bulkhead.node.application.command import Command, describe_exit
 from bulkhead.node.files import replace, sync_directory
 from bulkhead.node.notify import notify
 
@@ -31,7 +31,7 @@ def main(request: dict[str, Any]) -> None:
     notify(READY=1)
     code = _wait(command)
     seconds = round(time.time() - started, 1)
-    outcome = f"{'was stopped, and ' if command.stopped else ''}{how_it_ended(code)}"
+    outcome = f"{'was stopped, and ' if command.stopped else ''}{describe_exit(code)}"
     print(f"{AS_ERROR if code else ''}the command {outcome} after {seconds:g} s", flush=True)
     state = "stopped" if command.stopped else "finished"
     _save(file, record | {"state": state, "seconds": seconds, "code": code, "outcome": outcome})

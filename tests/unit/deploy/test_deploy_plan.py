@@ -53,7 +53,7 @@ def test_inconsistent_host_is_switched_again_without_a_migration(broken: Mapping
 
 
 def test_plan_names_detached_runs() -> None:
-    planned = make_plan(DEPLOY, TARGET, {"app1": node("app1", OLD, runs=("0123abcd",))})
+    planned = build_plan(DEPLOY, TARGET, {"app1": node("app1", OLD, runs=("0123abcd",))})
     assert "0123abcd on app1" in "\n".join(plan_text.lines(planned, settings_of(inventory(), {})))
 
 
