@@ -33,6 +33,10 @@ class SettingsError(Error):
     exit_code = 2
 
 
+class ForbiddenError(SettingsError):
+    """A host refuses a command, because of the role of the operator's key."""
+
+
 class RefusedError(Error):
     """A precondition failed, or the operator declined. Nothing was changed."""
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from bulkhead import __version__
-from bulkhead.config import places, project_file
+from bulkhead.config import places, project_file, role
 from bulkhead.errors import SettingsError
 from bulkhead.terminal import streams
 
@@ -26,6 +26,7 @@ def choose(name: str | None, commands: Sequence[str]) -> str | None:
             raise SettingsError(f"{command} does not work on the environment {name!r}.", hint=hint)
     if set(commands) <= set(WITHOUT):
         return None
+    _require_role(commands)
     project = places.project()
     _require_version(project / PIN)
     os.environ["BULKHEAD_PROJECT"] = str(project)
@@ -43,6 +44,16 @@ def choose(name: str | None, commands: Sequence[str]) -> str | None:
     if name and not is_implied and {"new", "environment.add"}.isdisjoint(commands):
         streams.work_on(name)
     return name
+
+
+def _require_role(commands: Sequence[str]) -> None:
+    """The hosts would refuse too, with a less helpful message."""
+    others = [command for command in commands if command not in (*role.VIEWER_COMMANDS, "help")]
+    if role.is_viewer() and others:
+        raise SettingsError(
+            f"A viewer cannot run {others[0]} ({role.VARIABLE} is {role.VIEWER}).",
+            hint=f"A viewer's commands: {', '.join(role.VIEWER_COMMANDS)}.",
+        )
 
 
 def _require_version(pin: Path) -> None:

@@ -30,16 +30,19 @@ from bulkhead.cluster.ssh import (
 )
 from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Host, Inventory, Select, load
+from bulkhead.config.role import is_viewer
 from bulkhead.errors import (
     CommandError,
     CutOffError,
     Error,
     FailedError,
+    ForbiddenError,
     HostError,
     LateError,
     TimedOutError,
     UnreachableError,
 )
+from bulkhead.node.errors import Forbidden
 
 COMMAND_TIMEOUT_SECONDS = 60.0
 PARALLEL_HOSTS = 20
@@ -117,7 +120,7 @@ class Connections:
         """Runs a shell command, as root by default. Pass secrets in `input` (standard input), never in the
         command, which errors show. They show `shown` instead, if given. With `check`, an exit code other than
         0 raises an error."""
-        full = f"sudo -n -- sh -c {shlex.quote(command)}" if sudo else command
+        full = f"sudo -n -- sh -c {shlex.quote(command)}" if sudo and not is_viewer() else command
         stdout = bytearray()
         stderr, code = self._exchange(host, full, shown or command, input, stdout.extend, timeout_seconds)
         result = Result(stdout.decode(errors="replace"), stderr.decode(errors="replace"), code)
@@ -294,6 +297,10 @@ class Connections:
         timeout_seconds: float,
     ) -> tuple[bytes, int]:
         """Like _execute(). If the command needs the archive and the host lacks it, uploads that first."""
+        if is_viewer():
+            stderr, code = self._execute(host, full, shown, input, receive, timeout_seconds)
+            _require_allowed(host, stderr, code)
+            return stderr, code
         if archive.directory() not in full:
             return self._execute(host, full, shown, input, receive, timeout_seconds)
         if not isinstance(input, str | bytes | Future | None):
@@ -386,6 +393,12 @@ class Connections:
         return bytes(stderr), code
 
 
+def _require_allowed(host: Host, stderr: bytes, code: int) -> None:
+    _, prefix, reason = stderr.decode(errors="replace").partition(Forbidden.PREFIX)
+    if prefix and code == Forbidden.code:
+        raise ForbiddenError(f"{host.name} refuses: {reason.strip()}.", hint="See docs/team.md for roles.")
+
+
 @contextlib.contextmanager
 def cluster(select: Select | None = None) -> Iterator[tuple[Inventory, Connections]]:
     """The inventory and the connections for one operation."""
@@ -435,6 +448,8 @@ def map_hosts[T](
         except queue.Empty:
             continue
         if isinstance(outcome, Exception) and not isinstance(outcome, Error):
+            raise outcome
+        if isinstance(outcome, ForbiddenError):  # it must not look like a dead host
             raise outcome
         results[name] = outcome
         calls.finish(name, time.monotonic(), succeeded=not isinstance(outcome, Error))

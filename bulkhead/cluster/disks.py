@@ -11,6 +11,7 @@ from bulkhead.config.tiers import TIERS, tiers_of
 
 VOLUMES = filers.DIRECTORY
 BACKUPS = "the databases' backups"
+REPOSITORY = "/var/lib/pgbackrest"
 EVERYWHERE = {"/var/log": "logs", "/var": "data of services", "/": "the system"}
 GROUPS = {group: tier.disks for group, tier in TIERS.items() if tier.disks}
 # A forecast beyond this is not reliable.
@@ -43,13 +44,25 @@ def places(inventory: Inventory, host: Host) -> dict[str, str]:
     if _is_client(inventory, host):
         contents[f"/srv/{inventory.application.get('name', '')}"] = "releases"
     if host.name in candidates(inventory):
-        contents["/var/lib/pgbackrest/backup"] = BACKUPS  # only where it exists
+        contents[f"{REPOSITORY}/backup"] = BACKUPS  # only where it exists
     elif host.name in repository_hosts(inventory):
-        contents["/var/lib/pgbackrest"] = BACKUPS
+        contents[REPOSITORY] = BACKUPS
     for volume in _volumes(inventory):
         if host.name in (volume.get("filer"), volume.get("peer")):
             contents[volume["export"]] = f"volume {volume['id']}"
     return contents | EVERYWHERE
+
+
+def every_place(applications: Sequence[str], volumes: Sequence[Mapping[str, Any]]) -> list[str]:
+    """The paths that places() and mounted_volumes() can return for any host."""
+    return [
+        *EVERYWHERE,
+        *(path for paths in GROUPS.values() for path in paths),
+        *(f"/srv/{name}" for name in applications),
+        *(REPOSITORY, f"{REPOSITORY}/backup"),
+        *(volume["export"] for volume in volumes if volume.get("export")),
+        *(filers.path_of(volume["id"]) for volume in volumes),
+    ]
 
 
 def mounted_volumes(inventory: Inventory, host: Host) -> dict[str, str]:

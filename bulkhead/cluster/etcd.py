@@ -12,6 +12,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe, last_line
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.logins import operator_logins
+from bulkhead.config.role import is_viewer
 from bulkhead.errors import CommandError, FailedError, HostError
 from bulkhead.node.errors import REFUSED
 from bulkhead.node.etcd_gateway import encode, end_of
@@ -45,7 +46,7 @@ class Etcd:
         failures = []
         for host in list(self._hosts):
             passwords = [login["password"] for login in operator_logins(host, self._secret)]
-            if not passwords:
+            if not passwords and not is_viewer():
                 raise FailedError(
                     f"{self._secret} is missing in the inventory, so operations cannot use etcd.",
                     hint="Generate it with `bulkhead secrets`, then run `bulkhead converge databases`.",

@@ -17,6 +17,7 @@ from typing import Any
 from bulkhead.cluster import ssh_patterns
 from bulkhead.config.inventory import Host
 from bulkhead.config.places import project
+from bulkhead.config.role import ACCOUNT, is_viewer
 from bulkhead.errors import SettingsError
 
 # Ansible's order: the first variable that is set counts.
@@ -81,6 +82,8 @@ def ssh_settings(host: Host) -> SshSettings:
         else:
             options.append(argument)
     user, port, key = (_first(host, names) for names in (USER, PORT, KEY))
+    if is_viewer():
+        user = ACCOUNT
     return SshSettings(
         configuration=configuration,
         user=str(user) if user else None,

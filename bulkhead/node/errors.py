@@ -16,3 +16,10 @@ class Busy(Refusal):
     """The caller may try again in a moment."""
 
     code = BUSY
+
+
+class Forbidden(Refusal):
+    """The role of the caller's key does not allow the command."""
+
+    code = 76
+    PREFIX = "bulkhead-entry: "

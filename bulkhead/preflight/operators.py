@@ -5,7 +5,10 @@ import subprocess
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from bulkhead.config.applications import descriptions
+from bulkhead.config.operators import NAME, PLAIN_KEY, Operator, is_admin
 from bulkhead.config.problem import Problem, shown
+from bulkhead.config.role import ACCOUNT
 from bulkhead.preflight.cluster import Cluster
 
 _URL_SCHEMES = ("http://", "https://", "file://")
@@ -25,6 +28,50 @@ def check(cluster: Cluster) -> Iterator[Problem]:
                     yield Problem(
                         cluster.where(f"base_operators.{number}.keys.{index}", key), fault, "", _HINT
                     )
+            if isinstance(operator, Mapping):
+                yield from _role(cluster, variables, f"base_operators.{number}", operator)
+
+
+def _role(cluster: Cluster, variables: Mapping[str, Any], path: str, operator: Operator) -> Iterator[Problem]:
+    """Mistakes that would leave an operator with more access than the entry suggests, or with none."""
+
+    def problem(field: str, message: str, hint: str) -> Problem:
+        return Problem(cluster.where(f"{path}.{field}", operator.get(field)), message, "", hint)
+
+    name = str(operator.get("name"))
+    if name == ACCOUNT:
+        yield problem("name", f"{ACCOUNT} is the account of the restricted keys", "Choose another name.")
+    if is_admin(operator):
+        if "applications" in operator:
+            yield problem(
+                "applications", "an admin has all applications", "Remove it, or set `role: viewer`."
+            )
+        return
+    others = [
+        other
+        for other in _list(variables.get("base_operators"))
+        if isinstance(other, Mapping) and other is not operator
+    ]
+    if "sudo" in operator:
+        yield problem("sudo", "only an admin has an account for sudo", "Remove it.")
+    if not NAME.fullmatch(name):
+        yield problem("name", f"{shown(name)} is not a user name", "Use lower-case letters and digits.")
+    if name in (variables.get("ansible_user"), *(other.get("name") for other in others)):
+        yield problem("name", f"{name} is also an admin's account or another entry", "Choose another name.")
+    if name in _list(variables.get("base_former_operators")):
+        yield problem("name", f"{name} is also a former operator", "Remove one of the two entries.")
+    other_keys = " ".join(str(key) for other in others for key in _list(other.get("keys"))).split()
+    for line in map(str, _list(operator.get("keys"))):
+        if not (key := PLAIN_KEY.fullmatch(line.strip())):
+            yield problem("keys", "a viewer's key must be one line, without options, and no URL", _HINT)
+        elif key[1].split()[1] in other_keys:
+            yield problem("keys", f"a key of {name} is also in another entry", "Keep it in one of them.")
+    known = [
+        description.get("name") for description in descriptions(variables) if isinstance(description, Mapping)
+    ]
+    for unknown in (entry for entry in _list(operator.get("applications")) if entry not in known):
+        hint = f"Applications: {', '.join(map(str, known))}."
+        yield problem("applications", f"there is no application {shown(unknown)}", hint)
 
 
 def _list(value: Any) -> list[Any]:

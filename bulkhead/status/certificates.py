@@ -9,6 +9,7 @@ from cryptography import x509
 
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
+from bulkhead.config.role import is_viewer
 from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.units import duration
@@ -47,7 +48,8 @@ def certificates(audit: Audit) -> tuple[Certificate, ...]:
     if unreadable:
         message = f"the certificates on {listed(unreadable)} cannot be read"
         audit.report(Code.certificate_unreadable, unreadable, message, audit.converge("site"))
-    _report_old_ca(audit)
+    if not is_viewer():  # the inventory's CAs are in the vault
+        _report_old_ca(audit)
     return tuple(rows)
 
 

@@ -20,6 +20,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe
 from bulkhead.config import fence
 from bulkhead.config.inventory import Host, Inventory, VirtualAddress
+from bulkhead.config.role import is_viewer
 from bulkhead.config.tiers import TIERS, tiers_of
 from bulkhead.errors import CommandError, Error, LateError, SettingsError, TimedOutError, UnreachableError
 from bulkhead.status import outside
@@ -71,6 +72,8 @@ _APPLICATION_FIELDS = (
 
 def gather(inventory: Inventory, connections: Connections) -> Facts:
     """The facts of the selected application, or else of all."""
+    if is_viewer():
+        return _gather_as_viewer(inventory, connections)
     started = time.monotonic()
     additional = inventory.per_application[1:]
     requests = _PublicRequests(inventory).wait(AHEAD_SECONDS)
@@ -80,8 +83,7 @@ def gather(inventory: Inventory, connections: Connections) -> Facts:
         nodes, *other_nodes = _probe_applications(inventory, additional, connections)
     responses = requests.wait(HOSTS_TIMEOUT_SECONDS).responses()
     targets = query.result(started + HOSTS_TIMEOUT_SECONDS - time.monotonic())
-    failing = [name for name, response in responses.items() if not response.good]
-    in_dns = dns.still_published(inventory, nodes, failing)
+    in_dns = _in_dns(inventory, nodes, responses)
     seconds = time.monotonic() - started
     facts = Facts(seconds=seconds, nodes=nodes, responses=responses, in_dns=in_dns, targets=targets)
     by_name = {
@@ -89,6 +91,43 @@ def gather(inventory: Inventory, connections: Connections) -> Facts:
         for own, own_nodes, own_requests in zip(additional, other_nodes, other_requests, strict=True)
     }
     return replace(facts, additional=by_name)
+
+
+def _gather_as_viewer(inventory: Inventory, connections: Connections) -> Facts:
+    """Requests the public addresses last, because a viewer gets the cluster's CA from the hosts."""
+    started = time.monotonic()
+    additional = inventory.per_application[1:]
+    query = cloud_targets.Query(inventory)
+    nodes, *other_nodes = _probe_applications(inventory, additional, connections)
+    responses = _as_visitor(inventory, nodes)
+    facts = Facts(
+        seconds=time.monotonic() - started,
+        nodes=nodes,
+        responses=responses,
+        in_dns=_in_dns(inventory, nodes, responses),
+        targets=query.result(started + HOSTS_TIMEOUT_SECONDS - time.monotonic()),
+    )
+    by_name = {
+        own.application_name: replace(facts, nodes=own_nodes, responses=_as_visitor(own, own_nodes))
+        for own, own_nodes in zip(additional, other_nodes, strict=True)
+    }
+    return replace(facts, additional=by_name)
+
+
+def _as_visitor(inventory: Inventory, nodes: Mapping[str, HostFacts]) -> dict[str, AddressCheck]:
+    """Empty for a site that is closed to visitors: passing needs a secret."""
+    if inventory.variables.get("site_login") or any(node.maintenance_mode for node in nodes.values()):
+        return {}
+    authorities = "\n".join({node.certificates.get("ca.crt", "") for node in nodes.values()})
+    trusting = replace(inventory, variables={**inventory.variables, "pki_ca_certificate": authorities})
+    return _PublicRequests(trusting).wait(HOSTS_TIMEOUT_SECONDS).responses()
+
+
+def _in_dns(
+    inventory: Inventory, nodes: Mapping[str, HostFacts], responses: Mapping[str, AddressCheck]
+) -> frozenset[str]:
+    failing = [name for name, response in responses.items() if not response.good]
+    return dns.still_published(inventory, nodes, failing)
 
 
 class _PublicRequests:

@@ -69,7 +69,8 @@ def etcd_session(settings: Settings) -> Any:
     if not logins:
         raise RuntimeError("etcd_operator_password is not in the inventory: bulkhead secrets")
     gateway = Gateway(f"{settings['node_address']}:2379", PKI + "ca.crt", LIMIT.seconds)
-    gateway.sign_in("operator", *(login["password"] for login in logins))
+    user = settings["secrets"].get("etcd_user", "operator")
+    gateway.sign_in(user, *(login["password"] for login in logins))
     return gateway
 
 

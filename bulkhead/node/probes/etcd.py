@@ -21,12 +21,17 @@ SILENT = 4
 
 def main(settings: dict[str, Any]) -> None:
     request = json.loads(settings["request"])
+    user = settings.get("user", USER)
+    print(json.dumps(send(request["node_address"], user, settings["passwords"], request["calls"])))
+
+
+def send(address: str, user: str, passwords: list[str], calls: list[Any]) -> list[dict[str, Any]]:
     responses = []
     lease = ""
     try:
-        gateway = Gateway(f"{request['node_address']}:{PORT}", AUTHORITY, RESPONSE_SECONDS)
-        gateway.sign_in(settings.get("user", USER), *settings["passwords"])
-        for path, body in request["calls"]:
+        gateway = Gateway(f"{address}:{PORT}", AUTHORITY, RESPONSE_SECONDS)
+        gateway.sign_in(user, *passwords)
+        for path, body in calls:
             text = json.dumps(body).replace("$LEASE", lease)
             responses.append(gateway.call(path, **json.loads(text)))
             lease = str(responses[-1].get("ID", lease))
@@ -36,4 +41,4 @@ def main(settings: dict[str, Any]) -> None:
     except OSError as error:
         print(f"etcd does not respond: {error}", file=sys.stderr)
         sys.exit(SILENT)
-    print(json.dumps(responses))
+    return responses

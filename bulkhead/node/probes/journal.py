@@ -156,8 +156,20 @@ def join_tracebacks(burst: list[Entry]) -> list[Entry]:
     return joined
 
 
+def is_in_scope(entry: Entry, scope: dict[str, Any]) -> bool:
+    """Whether the entry is of a limited viewer's applications, and matches their pattern."""
+    if request := entry.get("request"):
+        is_own = request_log.pool_of(request) in scope["pools"]
+    else:
+        is_own = entry["unit"].startswith(tuple(scope["units"]))
+    flags = re.IGNORECASE if scope["grep"] == scope["grep"].lower() else 0  # as in journalctl
+    return is_own and bool(re.search(scope["grep"], entry["message"], flags))
+
+
 def matches(entry: Entry, query: dict[str, Any]) -> bool:
     unit, request = entry["unit"], entry.get("request")
+    if "scope" in query and not is_in_scope(entry, query["scope"]):
+        return False
     if unit == OUTCOMES or (query["errors"] and not entry["error"]):
         return False
     if query["slower_than"] and not (request and request_log.is_slower(request, query["slower_than"])):
@@ -242,7 +254,7 @@ def run_all(function: Any, query: dict[str, Any], *times: int) -> None:
     def run(options: list[str]) -> None:
         try:
             function(options, query, *times)
-        except (OSError, RuntimeError, ValueError) as error:
+        except (OSError, RuntimeError, ValueError, re.error) as error:
             print(error, file=sys.stderr, flush=True)
             os.killpg(0, signal.SIGTERM)
 

@@ -177,10 +177,13 @@ def is_loaded() -> bool:
 
 
 def main(request: dict[str, Any]) -> None:
-    for name, module in request["modules"].items():
+    finish(read(json.loads(sys.argv[1]), request["modules"], request["secrets"]))
+
+
+def read(settings: Settings, modules: dict[str, str], secrets: dict[str, Any]) -> dict[str, Any]:
+    for name, module in modules.items():
         globals()[name] = getattr(importlib.import_module(module), name)
-    secrets = request["secrets"]
-    settings = {**json.loads(sys.argv[1]), "secrets": secrets}
+    settings = {**settings, "secrets": secrets}
     LIMIT.seconds = settings.get("limit_seconds", LIMIT.seconds)
     if "loaded_limit_seconds" in settings and is_loaded():
         # With five processes waiting for each core, everything takes five times as long.
@@ -193,6 +196,10 @@ def main(request: dict[str, Any]) -> None:
 
         with ThreadPoolExecutor(settings["applications_at_once"]) as pool:
             report["additional"] = list(pool.map(_read_parts, additional))
+    return report
+
+
+def finish(report: dict[str, Any]) -> None:
     print(json.dumps(report), flush=True)
     # Exit without waiting for hung parts.
     os._exit(0)

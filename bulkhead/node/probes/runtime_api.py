@@ -9,7 +9,11 @@ TIMEOUT_SECONDS = 5
 
 
 def main(_request: object) -> None:
+    send(sys.argv[1:])
+
+
+def send(commands: list[str]) -> None:
     try:
-        print(json.dumps([send_command(ADMIN_SOCKET, command, TIMEOUT_SECONDS) for command in sys.argv[1:]]))
+        print(json.dumps([send_command(ADMIN_SOCKET, command, TIMEOUT_SECONDS) for command in commands]))
     except OSError as error:
         sys.exit(str(error))

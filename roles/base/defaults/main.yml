@@ -1,6 +1,10 @@
 ---
-# Operator accounts, as a list of {name, keys, sudo}. Ansible's own user already exists and is not changed.
+# Operators, as a list of {name, keys, role, applications, sudo}. Each admin gets an account. Ansible's own user already
+# exists and is not changed.
 base_operators: []
+
+# What the commands of a viewer take from the host. The shared inventory sets it.
+base_entry_settings: {}
 
 # Former operators. Their accounts are locked and their keys removed. Their files stay.
 base_former_operators: []

@@ -9,22 +9,35 @@ argument_specs:
       base_operators:
         type: list
         elements: dict
-        description: Operator accounts.
+        description: Operators, and their roles.
         default: []
         options:
           name:
             type: str
             required: true
-            description: The account's name.
+            description: The operator's name, and that of an admin's account.
           keys:
             type: list
             elements: str
             required: true
             description: Public SSH keys. Others are removed.
+          role:
+            type: str
+            choices: [admin, viewer]
+            default: admin
+            description: An admin has an account and a shell. A viewer can only run the read-only commands.
+          applications:
+            type: list
+            elements: str
+            description: The applications that a viewer can see. Without it, all.
           sudo:
             type: bool
             default: true
-            description: Whether the operator can use sudo, without a password.
+            description: Whether an admin can use sudo, without a password.
+      base_entry_settings:
+        type: dict
+        default: {}
+        description: What the commands of a viewer take from the host. The shared inventory sets it.
       base_former_operators:
         type: list
         elements: str

@@ -11,7 +11,18 @@
         content: "{{ __base_format }}\n"
         mode: "0644"
       # On every host, because operations compare the installed version with their own.
-      - "{{ [] | node_programs }}"
+      - "{{ ['entry'] | node_programs }}"
+      - path: [/etc/bulkhead, "{{ __base_entry_home }}", "{{ __base_entry_home }}/.ssh"]
+        directory: true
+        mode: "0755"
+      # Both files also exist without a viewer, so that the last one can be removed.
+      - path: /etc/bulkhead/entry.json
+        template: entry.json.j2
+        mode: "0600"
+        secret: true
+      - path: "{{ __base_entry_home }}/.ssh/authorized_keys"
+        template: entry_keys.j2
+        mode: "0644"
       - path: "{{ __base_sudoers }}"
         template: sudoers.j2
         mode: "0440"

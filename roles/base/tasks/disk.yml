@@ -2,9 +2,6 @@
 - name: Write the disk budget and its service
   bulkhead_files:
     files:
-      - path: /etc/bulkhead
-        directory: true
-        mode: "0755"
       - path: /etc/bulkhead/disk-reserve
         content: "{{ base_disk_reserve_megabytes }}\n"
         mode: "0644"

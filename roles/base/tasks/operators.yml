@@ -1,8 +1,8 @@
 ---
 - name: Check that this connection keeps its access
   operator_access:
-    operators: "{{ base_operators }}"
-    former_operators: "{{ base_former_operators }}"
+    operators: "{{ __base_admins }}"
+    former_operators: "{{ __base_without_account }}"
     sudoers: "{{ __base_sudoers }}"
   when: base_operators | length > 0 or base_former_operators | length > 0 or 'operators' in __base_host.stdout_lines
   tags: [covered]  # by the checks of the accounts, keys and files: if those are unchanged, no access is lost
@@ -18,7 +18,7 @@
     groups: "{{ 'systemd-journal' if item.1 else omit }}"
     append: "{{ true if item.1 else omit }}"
     create_home: "{{ item.1 }}"
-  loop: "{{ base_operators | map(attribute='name') | product([true]) + base_former_operators | product([false]) }}"
+  loop: "{{ __base_admins | map(attribute='name') | product([true]) + base_former_operators | product([false]) }}"
   loop_control:
     label: "{{ item.0 }}"
 
@@ -28,6 +28,17 @@
     key: "{{ item['keys'] | join('\n') }}"
     path: /home/{{ item.name }}/.ssh/authorized_keys   # explicit, because in a dry run the account may not exist yet
     exclusive: true
-  loop: "{{ base_operators }}"
+  loop: "{{ __base_admins }}"
   loop_control:
     label: "{{ item.name }}"
+
+- name: Create the account of the restricted keys
+  ansible.builtin.user:
+    name: "{{ __base_entry_account }}"
+    system: true
+    home: "{{ __base_entry_home }}"
+    create_home: false   # root owns it
+    shell: /bin/sh   # sshd runs a forced command with it
+    password: "*"
+    update_password: on_create
+  when: __base_restricted_keys | length > 0

@@ -48,7 +48,15 @@ __base_loopback_name: "{{ '127[.]0[.]1[.]1\\s' if 'own-name' in __base_host.stdo
 
 __base_sudoers: /etc/sudoers.d/bulkhead-operators
 __base_former_keys: >-
-  {{ base_former_operators | map('regex_replace', '^(.*)$', '/home/\1/.ssh/authorized_keys') }}
+  {{ __base_without_account | map('regex_replace', '^(.*)$', '/home/\1/.ssh/authorized_keys') }}
+__base_admins: "{{ base_operators | admins }}"
+# A viewer may have been an admin, with an account.
+__base_without_account: >-
+  {{ base_former_operators + base_operators | reject('in', __base_admins) | map(attribute='name') | list }}
+__base_restricted_keys: "{{ base_operators | restricted_keys }}"
+__base_entry: /usr/local/lib/bulkhead/entry
+__base_entry_account: bulkhead-entry  # as in bulkhead/config/role.py
+__base_entry_home: /var/lib/bulkhead-entry
 
 __base_application_commands: >-
   {{ additional_applications | default([]) | zip(application_slots | default([])) | map('join', ' reserve ')

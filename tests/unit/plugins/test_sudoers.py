@@ -6,6 +6,8 @@ import jinja2
 import pytest
 from ansible.plugins.filter.core import to_bool
 
+from bulkhead.config.operators import is_admin
+
 TEMPLATE = Path(__file__).resolve().parents[3] / "roles/base/templates/sudoers.j2"
 
 
@@ -18,6 +20,7 @@ TEMPLATE = Path(__file__).resolve().parents[3] / "roles/base/templates/sudoers.j
         ({"sudo": False}, []),
         ({"sudo": "no"}, []),
         ({"sudo": "false"}, []),
+        ({"role": "viewer"}, []),
     ],
     ids=str,
 )
@@ -25,5 +28,6 @@ def test_an_operator_has_sudo_unless_it_is_denied(operator: dict[str, object], r
     environment = jinja2.Environment(trim_blocks=True, autoescape=False)  # noqa: S701  # sudo's own format
     environment.filters["bool"] = to_bool
     template = environment.from_string(TEMPLATE.read_text())
-    rendered = template.render(ansible_managed="", base_operators=[{"name": "ada", "keys": [], **operator}])
+    admins = list(filter(is_admin, [{"name": "ada", "keys": [], **operator}]))
+    rendered = template.render({"ansible_managed": "", "__base_admins": admins})
     assert [line for line in rendered.splitlines() if not line.startswith("#")] == rights

@@ -6,7 +6,7 @@ etcd_users: >-
   {{ [__etcd_users, query('per_application', '__etcd_scheduler')] | flatten
      + (__etcd_cache_users if groups[caches_group] | default([]) | length > 0 else [])
      + ([__filer_etcd_user] if volumes | default([], true) | selectattr('peer', 'defined') | list else [])
-     + ([metrics_etcd_user] if groups | tier_hosts(group='monitors') | length > 0 else []) }}
+     + ([metrics_etcd_user] if groups | tier_hosts(group='monitors') | length > 0 or entry_has_keys else []) }}
 etcd_previous_root_passwords: >-
   {{ previous_passwords | previous_logins('etcd_root_password', 'root') | map(attribute='password') }}
 etcd_login_names: >-

@@ -1,0 +1,1 @@
+"""What restricted SSH keys may do on a host (ADR 58)."""
