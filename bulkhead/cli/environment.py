@@ -48,11 +48,12 @@ def choose(name: str | None, commands: Sequence[str]) -> str | None:
 
 def _require_role(commands: Sequence[str]) -> None:
     """The hosts would refuse too, with a less helpful message."""
-    others = [command for command in commands if command not in (*role.VIEWER_COMMANDS, "help")]
-    if role.is_viewer() and others:
+    name = role.current()
+    allowed = role.COMMANDS.get(name, commands)
+    if others := [command for command in commands if command not in (*allowed, "help")]:
         raise SettingsError(
-            f"A viewer cannot run {others[0]} ({role.VARIABLE} is {role.VIEWER}).",
-            hint=f"A viewer's commands: {', '.join(role.VIEWER_COMMANDS)}.",
+            f"A {name} cannot run {others[0]} ({role.VARIABLE} is {name}).",
+            hint=f"A {name}'s commands: {', '.join(allowed)}.",
         )
 
 

@@ -5,7 +5,7 @@ from invoke.context import Context
 from bulkhead.cli import lb
 from bulkhead.cli.selection import ALL_OR_ONE, ONE, all_or_one, one
 from bulkhead.cli.session import connected, session
-from bulkhead.terminal.tasks import operation
+from bulkhead.terminal.tasks import operation, whole_number
 
 SKIP = "Hosts to leave out, comma-separated. They catch up by themselves when they return."
 DOWNTIME = "Migrate even if users may get the maintenance page."
@@ -84,6 +84,7 @@ def dashboard(
     ref="Build this branch, tag or commit of the source.",
     source="Build this directory instead of application.source, as in CI.",
     overwrite=OVERWRITE,
+    wait="Seconds to wait if another operation holds the lock. Default: refuse at once.",
     app=ONE,
 )
 def deploy(
@@ -106,6 +107,7 @@ def deploy(
     accept_downtime: bool = False,
     accept_data_loss: bool = False,
     overwrite: bool = False,
+    wait: str | None = None,
 ) -> None:
     """Deploy a release in batches, without downtime."""
     from bulkhead.operations.commands.deploy.request import DeployRequest
@@ -131,6 +133,7 @@ def deploy(
         ref=ref,
         source=source,
         overwrite=overwrite,
+        wait_seconds=whole_number("--wait", wait, most=86400, example=1800) or 0,
         accept_downtime=accept_downtime,
         accept_data_loss=accept_data_loss,
     )

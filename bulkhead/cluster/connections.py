@@ -30,7 +30,7 @@ from bulkhead.cluster.ssh import (
 )
 from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Host, Inventory, Select, load
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.errors import (
     CommandError,
     CutOffError,
@@ -88,6 +88,7 @@ class Connections:
         # For work that goes on without a dead host: only its first command waits for the timeout. Later ones
         # fail at once, until a connection in the background succeeds.
         self.fail_fast = False
+        self.ticket = ""  # shows the hosts that a deployer holds the lock
         self._archives: dict[str, str] = {}  # by host: the directory of this version's programs
         self._uploads: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
         self._outdated: dict[str, Host] = {}
@@ -120,7 +121,7 @@ class Connections:
         """Runs a shell command, as root by default. Pass secrets in `input` (standard input), never in the
         command, which errors show. They show `shown` instead, if given. With `check`, an exit code other than
         0 raises an error."""
-        full = f"sudo -n -- sh -c {shlex.quote(command)}" if sudo and not is_viewer() else command
+        full = f"sudo -n -- sh -c {shlex.quote(command)}" if sudo and not is_restricted() else command
         stdout = bytearray()
         stderr, code = self._exchange(host, full, shown or command, input, stdout.extend, timeout_seconds)
         result = Result(stdout.decode(errors="replace"), stderr.decode(errors="replace"), code)
@@ -297,7 +298,8 @@ class Connections:
         timeout_seconds: float,
     ) -> tuple[bytes, int]:
         """Like _execute(). If the command needs the archive and the host lacks it, uploads that first."""
-        if is_viewer():
+        if is_restricted():
+            full = f"--ticket {self.ticket} {full}" if self.ticket else full
             stderr, code = self._execute(host, full, shown, input, receive, timeout_seconds)
             _require_allowed(host, stderr, code)
             return stderr, code

@@ -12,7 +12,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe, last_line
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.logins import operator_logins
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.errors import CommandError, FailedError, HostError
 from bulkhead.node.errors import REFUSED
 from bulkhead.node.etcd_gateway import encode, end_of
@@ -46,7 +46,7 @@ class Etcd:
         failures = []
         for host in list(self._hosts):
             passwords = [login["password"] for login in operator_logins(host, self._secret)]
-            if not passwords and not is_viewer():
+            if not passwords and not is_restricted():
                 raise FailedError(
                     f"{self._secret} is missing in the inventory, so operations cannot use etcd.",
                     hint="Generate it with `bulkhead secrets`, then run `bulkhead converge databases`.",
@@ -63,6 +63,8 @@ class Etcd:
             except (HostError, ValueError) as error:
                 failures.append(str(error.args[0]) if error.args else type(error).__name__)
             else:
+                for ticket in filter(None, (response.get("ticket") for response in responses)):
+                    self._connections.ticket = ticket
                 return responses
             self._hosts.append(self._hosts.pop(0))
         raise SilentError("etcd does not respond:" + "".join(f"\n  {line}" for line in failures))

@@ -7,7 +7,7 @@ from weakref import WeakKeyDictionary
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.fence import Fence, newest, parse
 from bulkhead.config.inventory import Host, Inventory
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 
 FILE = "/etc/bulkhead/fenced-hosts.json"
 READ = f"cat {FILE} 2>/dev/null || true"
@@ -16,7 +16,7 @@ READ_SECONDS = 10.0
 
 def read(connections: Connections, hosts: Iterable[Host]) -> Fence:
     """The newest record on those of the hosts that respond."""
-    command = "fence" if is_viewer() else READ
+    command = "fence" if is_restricted() else READ
     outputs = connections.map_hosts(
         hosts, lambda host: connections.run(host, command, timeout_seconds=READ_SECONDS).stdout
     )

@@ -24,12 +24,12 @@ from bulkhead.cluster import etcd
 from bulkhead.cluster.etcd import Call, Etcd
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.errors import Error, RefusedError
+from bulkhead.node.databases.ledger import KEPT
 from bulkhead.node.etcd_gateway import decode, encode, end_of
 from bulkhead.node.waiting import poll_until
 
 FILE = "operations.jsonl"
 PREFIX = f"{etcd.PREFIX}ledger/"
-KEPT = 200  # operations, in etcd
 END_SECONDS = 20
 RETRY_SECONDS = 1.0
 # Recorded before the action itself, so that the next operation can tell whose drain it is, which release may

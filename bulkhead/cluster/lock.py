@@ -7,9 +7,9 @@ controller that sleeps during an operation cannot interfere with the next one wh
 tokens: Martin Kleppmann, "How to do distributed locking", 2016.)
 """
 
-import hashlib
 import json
 import secrets
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -20,8 +20,9 @@ from typing import Any
 from bulkhead import FORMAT
 from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections, Input, Result
-from bulkhead.cluster.etcd import PREFIX, Call, Etcd, SilentError
+from bulkhead.cluster.etcd import PREFIX, Etcd, SilentError
 from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.role import is_deployer
 from bulkhead.errors import (
     CommandError,
     Error,
@@ -32,35 +33,23 @@ from bulkhead.errors import (
     RefusedError,
     SettingsError,
 )
-from bulkhead.node.etcd_gateway import decode, encode
+from bulkhead.node.databases.ledger import EPOCH, LEASE_SECONDS
+from bulkhead.node.etcd_gateway import create, decode, encode
+from bulkhead.node.fencing import FENCE, OVERTAKEN, cluster_name
+from bulkhead.node.waiting import retry
 from bulkhead.terminal import screen, signals
 
 KEY = f"{PREFIX}lock"
-# A random value that names this etcd's sequence of revisions. Its cluster id cannot: an etcd bootstrapped
-# again on the same addresses has the same id, and hosts would mistake its low revisions for old operations.
-EPOCH = f"{PREFIX}epoch"
-LEASE_SECONDS = 60
 RENEW_SECONDS = 15.0
+WAIT_SECONDS = 3.0  # between attempts to take it
 # Time for a command to reach its host before the lease expires.
 MARGIN_SECONDS = 10.0
-OVERTAKEN = 77  # exit code when a host has seen a later operation
 # This clock continues while a laptop sleeps, as the lease does. On macOS, the monotonic clock does.
 CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
-# The host stores the last operation that it saw, as "CLUSTER REVISION". A new epoch restarts revisions.
-FENCE = """\
-set -e; umask 022; mkdir -p /var/lib/bulkhead; cd /var/lib/bulkhead
-format=$(cat format 2>/dev/null || echo 1)
-if [ "$format" -gt {format} ]; then echo "format: $format" >&2; exit {overtaken}; fi
-exec 9>>fence.lock; flock 9; seen=$(cat fence 2>/dev/null || true)
-case $seen in "{cluster} "*)
-  if [ "${{seen#* }}" -gt {revision} ]; then
-    echo "fence: revision ${{seen#* }} was here" >&2; exit {overtaken}
-  fi
-esac
-if [ "$seen" != "{cluster} {revision}" ]; then echo "{cluster} {revision}" >fence.new; mv fence.new fence; fi
-exec 9>&-; cd /; set +e
-{command}"""
+
+class TakenError(RefusedError):
+    """Another operation holds the lock."""
 
 
 @dataclass(frozen=True)
@@ -170,6 +159,8 @@ def parse(response: Mapping[str, Any]) -> Held | None:
 def take(store: Etcd, operation: str) -> Lock:
     """Takes the lock. Raises RefusedError if another operation has it, SilentError if etcd does not
     respond."""
+    if is_deployer():
+        return _take_as_deployer(store, operation)
     holder = Holder(
         id=secrets.token_hex(8),
         operation=operation,
@@ -179,12 +170,11 @@ def take(store: Etcd, operation: str) -> Lock:
     requested_at = now_seconds()
     granted, response, epoch = store.calls(
         ("lease/grant", {"TTL": LEASE_SECONDS}),
-        _create(KEY, json.dumps(vars(holder)), lease="$LEASE"),
-        _create(EPOCH, holder.id),
+        ("kv/txn", create(KEY, json.dumps(vars(holder)), lease="$LEASE")),
+        ("kv/txn", create(EPOCH, holder.id)),
     )
     name = holder.id if epoch.get("succeeded") else decode(_existing(epoch)["value"])
-    # A digest, because it goes into a shell command.
-    cluster = f"{response['header']['cluster_id']}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+    cluster = cluster_name(response["header"]["cluster_id"], name)
     if response.get("succeeded"):
         return Lock(store, granted["ID"], Token(cluster, int(response["header"]["revision"])), requested_at)
     entry = _existing(response)
@@ -195,13 +185,14 @@ def take(store: Etcd, operation: str) -> Lock:
     raise _taken(_holder(entry))
 
 
-def _create(key: str, value: str, **more: str) -> Call:
-    """A transaction that creates the key, or returns the existing one."""
-    return "kv/txn", {
-        "compare": [{"key": encode(key), "target": "CREATE", "result": "EQUAL", "create_revision": "0"}],
-        "success": [{"requestPut": {"key": encode(key), "value": encode(value), **more}}],
-        "failure": [{"requestRange": {"key": encode(key)}}],
-    }
+def _take_as_deployer(store: Etcd, operation: str) -> Lock:
+    """A database host takes it, and returns a ticket (node/access/tickets.py)."""
+    requested_at = now_seconds()
+    (response,) = store.calls(("lock/take", {"id": secrets.token_hex(8), "operation": operation}))
+    if not response["ticket"]:
+        raise _taken(_holder(response["lock"]) if response["lock"] else "it has just finished")
+    cluster, revision, *_ = response["ticket"].split(":")
+    return Lock(store, response["lock"]["lease"], Token(cluster, int(revision)), requested_at)
 
 
 def _existing(response: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -218,8 +209,8 @@ def _holder(entry: Mapping[str, Any]) -> Holder:
     return Holder(**json.loads(decode(entry["value"])))
 
 
-def _taken(other: Holder) -> RefusedError:
-    return RefusedError(
+def _taken(other: Holder | str) -> TakenError:
+    return TakenError(
         f"Another operation holds the environment's lock: {other}.",
         hint=f"Wait until it finishes. If its controller is gone, the lock expires within {LEASE_SECONDS} s.",
     )
@@ -248,7 +239,7 @@ class Actions:
         self.lock.require()
         result = self._connections.run(
             host,
-            self.lock.token.before(command),
+            command if is_deployer() else self.lock.token.before(command),  # the host checks the ticket
             input=input,
             shown=command,
             timeout_seconds=timeout_seconds,
@@ -282,22 +273,24 @@ def locked(
     without: str | None = None,
     may_go_without: bool = False,
     if_possible: bool = False,
+    wait_seconds: float = 0,
 ) -> Iterator[Actions]:
     """Takes the lock for one operation and yields the runner that changes hosts.
 
-    `without` is the operator's reason to run without the lock when etcd is down. A dry run takes no lock, and
-    an environment without databases has no etcd for one. `if_possible` is for operations that create or
-    repair etcd: they continue without the lock if etcd cannot give it, but not if another operation has it.
+    `without` is the operator's reason to run without the lock when etcd is down. Only a deployer's dry run
+    takes the lock, and an environment without databases has no etcd for one. `if_possible` is for operations
+    that create or repair etcd: they continue without the lock if etcd cannot give it, but not if another
+    operation has it.
     """
     if without is not None and not without.strip():
         raise SettingsError("--without-lock needs a reason, which goes into the ledger.")
     if without and not dry_run:
         ledger.write(inventory, operation, "without lock", reason=without)
-    if dry_run or without or not inventory.hosts("databases"):
+    if (dry_run and not is_deployer()) or without or not inventory.hosts("databases"):
         yield Actions(connections, None)
         return
     try:
-        lock: Lock | None = take(Etcd(inventory, connections), operation)
+        lock: Lock | None = _take_when_free(Etcd(inventory, connections), operation, wait_seconds)
     except FailedError as error:
         if not if_possible:
             raise _unavailable(error, inventory.command_line.of(operation), may_go_without) from None
@@ -323,6 +316,16 @@ def locked(
                 f"It expires within {LEASE_SECONDS} s.",
                 soft_wrap=True,
             )
+
+
+def _take_when_free(store: Etcd, operation: str, wait_seconds: float) -> Lock:
+    try:
+        return take(store, operation)
+    except TakenError as error:
+        if not wait_seconds:
+            raise
+        print(f"{error.message} Waiting up to {wait_seconds:g} s.", file=sys.stderr, flush=True)
+    return retry(lambda: take(store, operation), TakenError, seconds=wait_seconds, poll_seconds=WAIT_SECONDS)
 
 
 def _unavailable(error: FailedError, again: str, may_go_without: bool) -> Error:

@@ -1,6 +1,6 @@
 """Runs the programs of bulkhead/node on a host: those with a launcher, and probes.
 
-Both run from this version's archive, whichever version the host has installed (ADR 54). A viewer can only
+Both run from this version's archive, whichever version the host has installed (ADR 54). Restricted keys only
 name them to the installed node/access/entry.py.
 
 The first argument of every call is the runner: `Connections` to read, `Actions` to change a host under the
@@ -17,7 +17,7 @@ from typing import Any, Protocol
 from bulkhead.cluster import archive
 from bulkhead.cluster.connections import COMMAND_TIMEOUT_SECONDS, Result
 from bulkhead.config.inventory import Host
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.node.errors import BUSY
 from bulkhead.node.versions import LAUNCHERS
 from bulkhead.node.waiting import poll_until
@@ -47,9 +47,8 @@ class Program(str):
         return [*archive.interpreter(), self, *map(str, arguments)]
 
     def command(self, *arguments: object) -> str:
-        if is_viewer():
-            program, hyphen, application = posixpath.basename(self).partition("-")
-            return shlex.join([program, *map(str, arguments), hyphen + application])
+        if is_restricted():
+            return shlex.join([posixpath.basename(self), *map(str, arguments)])
         return shlex.join(self.argv(*arguments))
 
     def run(
@@ -88,7 +87,7 @@ class Probe:
     prefix: str = ""  # shell text, such as AS_POSTGRES
 
     def command(self, *arguments: object) -> str:
-        if is_viewer():
+        if is_restricted():
             return shlex.join([self.name, *map(str, arguments)])
         argv = [*archive.interpreter(), self.name, *map(str, arguments)]
         return f"{self.prefix} {shlex.join(argv)}".lstrip()

@@ -17,7 +17,7 @@ from typing import Any
 from bulkhead.cluster import ssh_patterns
 from bulkhead.config.inventory import Host
 from bulkhead.config.places import project
-from bulkhead.config.role import ACCOUNT, is_viewer
+from bulkhead.config.role import ACCOUNT, is_restricted
 from bulkhead.errors import SettingsError
 
 # Ansible's order: the first variable that is set counts.
@@ -82,7 +82,7 @@ def ssh_settings(host: Host) -> SshSettings:
         else:
             options.append(argument)
     user, port, key = (_first(host, names) for names in (USER, PORT, KEY))
-    if is_viewer():
+    if is_restricted():
         user = ACCOUNT
     return SshSettings(
         configuration=configuration,

@@ -20,7 +20,7 @@ from bulkhead.config.description.derived_settings import has_own_database
 from bulkhead.config.description.own_settings import unset_hint, unset_settings
 from bulkhead.config.footprint import Footprint
 from bulkhead.config.places import FILES, INSTALLED, ansible_inventory, project
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.config.sources.ansible_runtime import running
 from bulkhead.config.sources.ansible_values import first_template, is_secret, resolved
 from bulkhead.config.vault import password_hint
@@ -286,7 +286,7 @@ class Inventory:
         application, problems = parse(self.application, nodes=self.nodes)
         if application is None or problems:
             raise self._invalid("application", problems)
-        if self.unset_settings and not is_viewer():
+        if self.unset_settings and not is_restricted():
             self._require_values()
         return application
 

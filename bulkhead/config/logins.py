@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 lazy from bulkhead.config.inventory import Host
 
 # Both are also in inventories/shared/group_vars/all/logins.yml.
@@ -22,8 +22,8 @@ def previous_logins(previous: Mapping[str, Any] | None, secret: str, user: str) 
 
 
 def operator_logins(host: Host, secret: str) -> list[dict[str, str]]:
-    """None for a viewer, whose commands use the host's own logins."""
-    return [] if is_viewer() else logins_of(host, secret, "operator")
+    """None for a restricted key, whose commands use the host's own logins."""
+    return [] if is_restricted() else logins_of(host, secret, "operator")
 
 
 def logins_of(host: Host, secret: str, user: str) -> list[dict[str, str]]:

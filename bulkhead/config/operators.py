@@ -30,6 +30,7 @@ def restricted_keys(operators: Iterable[Operator]) -> dict[str, dict[str, Any]]:
             digest = hashlib.sha256(key[1].encode()).hexdigest()[:16]
             keys[f"{name}:{digest}"] = {
                 "name": name,
+                "role": operator["role"],
                 "key": key[1],
                 "applications": operator.get("applications"),
             }

@@ -5,13 +5,23 @@ import os
 from bulkhead.errors import SettingsError
 
 VARIABLE = "BULKHEAD_ROLE"
-ADMIN, VIEWER = "admin", "viewer"
+ADMIN, DEPLOYER, VIEWER = "admin", "deployer", "viewer"
 ACCOUNT = "bulkhead-entry"  # restricted keys log in to it (role base)
-VIEWER_COMMANDS = ("status", "logs", "releases", "ledger", "queues", "dashboard")
+_READING = ("status", "logs", "releases", "ledger", "queues", "dashboard")
+COMMANDS = {VIEWER: _READING, DEPLOYER: (*_READING, "deploy", "rollback")}
 
 
-def is_viewer() -> bool:
+def current() -> str:
     role = os.environ.get(VARIABLE) or ADMIN
-    if role not in (ADMIN, VIEWER):
-        raise SettingsError(f"{VARIABLE} must be {ADMIN} or {VIEWER}, not {role!r}.", hint="Correct it.")
-    return role == VIEWER
+    if role not in (ADMIN, *COMMANDS):
+        raise SettingsError(f"{VARIABLE} is {role!r}.", hint=f"Set it to {ADMIN}, {DEPLOYER} or {VIEWER}.")
+    return role
+
+
+def is_restricted() -> bool:
+    """Whether the operator has no vault and no shell on the hosts."""
+    return current() != ADMIN
+
+
+def is_deployer() -> bool:
+    return current() == DEPLOYER

@@ -60,7 +60,7 @@ def password_hint() -> str:
         if own := own_vault_password(directory):
             state = "" if own.is_file() else ", which is missing"
             hint += f" {directory.name} has its own, in {own.relative_to(project())}{state}."
-    return f"{hint} A viewer needs none, and sets BULKHEAD_ROLE=viewer."
+    return f"{hint} A deployer or viewer needs none, and sets BULKHEAD_ROLE."
 
 
 def rekey_file(environment: str) -> Path:

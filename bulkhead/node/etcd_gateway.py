@@ -35,6 +35,15 @@ def end_of(prefix: str) -> str:
     return prefix[:-1] + chr(ord(prefix[-1]) + 1)
 
 
+def create(key: str, value: str, **more: str) -> dict[str, Any]:
+    """A transaction that creates the key, or returns the existing one."""
+    return {
+        "compare": [{"key": encode(key), "target": "CREATE", "result": "EQUAL", "create_revision": "0"}],
+        "success": [{"requestPut": {"key": encode(key), "value": encode(value), **more}}],
+        "failure": [{"requestRange": {"key": encode(key)}}],
+    }
+
+
 class Gateway:
     """One member, by address:port. Calls raise EtcdError if it refuses, and OSError if it is unreachable."""
 

@@ -43,9 +43,7 @@ def _role(cluster: Cluster, variables: Mapping[str, Any], path: str, operator: O
         yield problem("name", f"{ACCOUNT} is the account of the restricted keys", "Choose another name.")
     if is_admin(operator):
         if "applications" in operator:
-            yield problem(
-                "applications", "an admin has all applications", "Remove it, or set `role: viewer`."
-            )
+            yield problem("applications", "an admin has all applications", "Remove it, or set `role`.")
         return
     others = [
         other
@@ -63,7 +61,7 @@ def _role(cluster: Cluster, variables: Mapping[str, Any], path: str, operator: O
     other_keys = " ".join(str(key) for other in others for key in _list(other.get("keys"))).split()
     for line in map(str, _list(operator.get("keys"))):
         if not (key := PLAIN_KEY.fullmatch(line.strip())):
-            yield problem("keys", "a viewer's key must be one line, without options, and no URL", _HINT)
+            yield problem("keys", "a restricted key must be one line, without options, and no URL", _HINT)
         elif key[1].split()[1] in other_keys:
             yield problem("keys", f"a key of {name} is also in another entry", "Keep it in one of them.")
     known = [

@@ -9,7 +9,7 @@ from cryptography import x509
 
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.units import duration
@@ -48,7 +48,7 @@ def certificates(audit: Audit) -> tuple[Certificate, ...]:
     if unreadable:
         message = f"the certificates on {listed(unreadable)} cannot be read"
         audit.report(Code.certificate_unreadable, unreadable, message, audit.converge("site"))
-    if not is_viewer():  # the inventory's CAs are in the vault
+    if not is_restricted():  # the inventory's CAs are in the vault
         _report_old_ca(audit)
     return tuple(rows)
 

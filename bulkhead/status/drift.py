@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from bulkhead.config.description.own_settings import converged_fields, differing, own_settings
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.config.sources.ansible_values import first_template
 from bulkhead.node.application.service_environment import digests
 from bulkhead.status import operations
@@ -22,7 +22,7 @@ def drift(audit: Audit) -> None:
             host = audit.inventory.host(node.host)
             expected = converged_fields(host.variables.get("application", {}))
             fields[node.host] = differing(node.release.description, expected)
-            if not is_viewer():  # a viewer has neither the secrets nor their digests
+            if not is_restricted():  # this needs both the secrets and their digests
                 settings[node.host] = _changed_settings(host, node.release.settings or {})
     if hosts := [name for name in fields if fields[name]]:
         names = listed(sorted({f"application.{field}" for name in hosts for field in fields[name]}))

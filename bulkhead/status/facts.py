@@ -20,7 +20,7 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe
 from bulkhead.config import fence
 from bulkhead.config.inventory import Host, Inventory, VirtualAddress
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.config.tiers import TIERS, tiers_of
 from bulkhead.errors import CommandError, Error, LateError, SettingsError, TimedOutError, UnreachableError
 from bulkhead.status import outside
@@ -47,6 +47,7 @@ AHEAD_SECONDS = 0.3
 APPLICATIONS_AT_ONCE = 2
 
 EVERYWHERE = ("units", "disks", "certificates", "version", "fence")
+VISITOR_PARTS = ("certificates", "maintenance_mode")  # for as_visitor()
 
 
 # An additional application has these of its own, besides its logins.
@@ -72,8 +73,8 @@ _APPLICATION_FIELDS = (
 
 def gather(inventory: Inventory, connections: Connections) -> Facts:
     """The facts of the selected application, or else of all."""
-    if is_viewer():
-        return _gather_as_viewer(inventory, connections)
+    if is_restricted():
+        return _gather_without_vault(inventory, connections)
     started = time.monotonic()
     additional = inventory.per_application[1:]
     requests = _PublicRequests(inventory).wait(AHEAD_SECONDS)
@@ -93,13 +94,13 @@ def gather(inventory: Inventory, connections: Connections) -> Facts:
     return replace(facts, additional=by_name)
 
 
-def _gather_as_viewer(inventory: Inventory, connections: Connections) -> Facts:
-    """Requests the public addresses last, because a viewer gets the cluster's CA from the hosts."""
+def _gather_without_vault(inventory: Inventory, connections: Connections) -> Facts:
+    """Requests the public addresses last, because the cluster's CA comes from the hosts."""
     started = time.monotonic()
     additional = inventory.per_application[1:]
     query = cloud_targets.Query(inventory)
     nodes, *other_nodes = _probe_applications(inventory, additional, connections)
-    responses = _as_visitor(inventory, nodes)
+    responses = _visit(inventory, nodes)
     facts = Facts(
         seconds=time.monotonic() - started,
         nodes=nodes,
@@ -108,19 +109,26 @@ def _gather_as_viewer(inventory: Inventory, connections: Connections) -> Facts:
         targets=query.result(started + HOSTS_TIMEOUT_SECONDS - time.monotonic()),
     )
     by_name = {
-        own.application_name: replace(facts, nodes=own_nodes, responses=_as_visitor(own, own_nodes))
+        own.application_name: replace(facts, nodes=own_nodes, responses=_visit(own, own_nodes))
         for own, own_nodes in zip(additional, other_nodes, strict=True)
     }
     return replace(facts, additional=by_name)
 
 
-def _as_visitor(inventory: Inventory, nodes: Mapping[str, HostFacts]) -> dict[str, AddressCheck]:
-    """Empty for a site that is closed to visitors: passing needs a secret."""
-    if inventory.variables.get("site_login") or any(node.maintenance_mode for node in nodes.values()):
-        return {}
-    authorities = "\n".join({node.certificates.get("ca.crt", "") for node in nodes.values()})
-    trusting = replace(inventory, variables={**inventory.variables, "pki_ca_certificate": authorities})
-    return _PublicRequests(trusting).wait(HOSTS_TIMEOUT_SECONDS).responses()
+def as_visitor(inventory: Inventory, nodes: Collection[HostFacts]) -> Inventory:
+    """For requests to the site without the vault: with the hosts' CA, and closed if visitors cannot pass."""
+    known = {
+        "pki_ca_certificate": "\n".join({node.certificates.get("ca.crt", "") for node in nodes}),
+        outside.CLOSED: inventory.variables.get("site_login") or any(node.maintenance_mode for node in nodes),
+    }
+    return replace(inventory, variables={**inventory.variables, **known})
+
+
+def _visit(inventory: Inventory, nodes: Mapping[str, HostFacts]) -> dict[str, AddressCheck]:
+    visitor = as_visitor(inventory, nodes.values())
+    return (
+        {} if outside.is_closed(visitor) else _PublicRequests(visitor).wait(HOSTS_TIMEOUT_SECONDS).responses()
+    )
 
 
 def _in_dns(

@@ -15,6 +15,7 @@ from bulkhead.node import http_client
 from bulkhead.node.application import health
 
 RESPONSE_TIMEOUT_SECONDS = 3.0
+CLOSED = "__site_is_closed"  # set by facts.as_visitor()
 _REDIRECTS = 3
 
 
@@ -79,6 +80,11 @@ def _get(inventory: Inventory, address: VirtualAddress, path: str, *, stated: bo
     except OSError as error:
         code, problem, location = None, _describe_error(error), None
     return AddressCheck(code, round((time.monotonic() - started) * 1000), problem, stated, path, location)
+
+
+def is_closed(inventory: Inventory) -> bool:
+    """Whether the operator lacks the secret to pass. It would open the sites of all applications."""
+    return bool(inventory.variables.get(CLOSED))
 
 
 def operator_headers(inventory: Inventory) -> dict[str, str]:

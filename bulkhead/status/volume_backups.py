@@ -4,7 +4,7 @@ import time
 from dataclasses import dataclass
 
 from bulkhead.cluster import volume_backups
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.tiers.databases import backups
@@ -37,7 +37,7 @@ def view(audit: Audit) -> tuple[VolumeBackups, ...]:
         if node.unreachable is not None or (node.filer_pair and not node.filer_pair.is_serving)
     ]
     for id, host in volume_backups.hosts(audit.inventory, down).items():
-        if not audit.inventory.host(host).variables.get(backups.KEY) and not is_viewer():
+        if not audit.inventory.host(host).variables.get(backups.KEY) and not is_restricted():
             return ()  # already reported
         node = audit.facts.nodes.get(host)
         if node is None or node.unreachable is not None or "volume_backups" in {*node.unknown, *node.late}:

@@ -22,7 +22,7 @@ from bulkhead.config import vault
 from bulkhead.config.file_limits import require_shallow, require_small
 from bulkhead.config.places import FILES
 from bulkhead.config.problem import listed
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.config.sources.ansible_runtime import replaced, setting
 from bulkhead.config.sources.ansible_scope import scope
 from bulkhead.config.sources.ansible_values import Verbatim
@@ -45,7 +45,7 @@ class AnsibleInventory:
     def __init__(self, sources: Sequence[str] = ()) -> None:
         """Default sources: those of ANSIBLE_INVENTORY or ansible.cfg. Raises AnsibleError."""
         self.sources: list[str] = list(sources or setting("DEFAULT_HOST_LIST"))
-        self._passwords = [] if is_viewer() else vault.passwords()
+        self._passwords = [] if is_restricted() else vault.passwords()
         self._loader = _LimitedLoader()
         self._loader.set_vault_secrets(self._passwords)
         # Lookups resolve relative paths as they do in a converge.
@@ -120,7 +120,7 @@ class AnsibleInventory:
     def _plain(self, value: Any) -> Any:
         """The value in JSON's types, with sorted keys and without Ansible's tags."""
         if isinstance(value, EncryptedString):
-            return Verbatim(_UNREADABLE if is_viewer() else self._decrypted(value))
+            return Verbatim(_UNREADABLE if is_restricted() else self._decrypted(value))
         if isinstance(value, str):
             return str.__str__(value) if is_trusted_as_template(value) else Verbatim(value)
         if isinstance(value, Mapping):
@@ -146,13 +146,13 @@ class AnsibleInventory:
 class _LimitedLoader(DataLoader):  # type: ignore[misc]  # Ansible has no type annotations
     """Refuses a file that would crash Ansible's parser, or keep it busy for minutes.
 
-    For a viewer, an encrypted file is empty.
+    For a deployer or viewer, an encrypted file is empty.
     """
 
     def get_text_file_contents(self, file_name: str, encoding: str | None = None) -> str:
         path = Path(self.path_dwim(file_name))
         require_small(path)
-        if is_viewer() and path.is_file() and vault.is_vault(path.read_text(errors="replace")):
+        if is_restricted() and path.is_file() and vault.is_vault(path.read_text(errors="replace")):
             return "{}"
         text: str = super().get_text_file_contents(file_name, encoding)
         if path.suffix in SUFFIXES:  # lookups read other files, too

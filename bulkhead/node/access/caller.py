@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import json
 import re
+import sys
 from dataclasses import dataclass
 from typing import Any
 
 from bulkhead.node.errors import Forbidden
+
+HOST = r"\w[\w.-]{0,252}"
+RELEASE = r"[0-9a-f]{12}"
+MAX_REQUEST_BYTES = 5_000_000
 
 
 @dataclass(frozen=True)
@@ -18,12 +24,15 @@ class Application:
 
 @dataclass(frozen=True)
 class Caller:
-    """Everything here is from the host's own file."""
+    """Everything but the ticket is from the host's own file."""
 
+    key: str
     name: str
-    applications: list[Application]  # those that they may view
+    is_deployer: bool
+    applications: list[Application]  # those that they may use
     is_limited: bool  # the cluster has others
-    host: dict[str, Any]  # `node_address`, `disks` and `logins`
+    host: dict[str, Any]  # `node_address`, `disks`, `logins` and `deploys`
+    ticket: str = ""  # not verified yet; see tickets.py
 
     @classmethod
     def of(cls, key: str, settings: dict[str, Any]) -> Caller:
@@ -34,7 +43,12 @@ class Caller:
         every = [Application(**application) for application in settings["applications"]]
         names = operator["applications"]
         own = [application for application in every if names is None or application.name in names]
-        return cls(operator["name"], own, len(own) < len(every), settings)
+        is_deployer = operator["role"] == "deployer"
+        return cls(key, operator["name"], is_deployer, own, len(own) < len(every), settings)
+
+    def require_deployer(self) -> None:
+        if not self.is_deployer:
+            raise Forbidden(f"{self.name} is a viewer, and can change nothing")
 
     @property
     def pools(self) -> list[str]:
@@ -45,7 +59,11 @@ class Caller:
             if application.suffix == suffix:
                 return application
         names = ", ".join(application.name for application in self.applications) or "no application"
-        raise Forbidden(f"{self.name} may view only {names}; select it with --app")
+        raise Forbidden(f"{self.name} is limited to {names}; select it with --app")
+
+
+def read_request() -> Any:
+    return json.loads(sys.stdin.buffer.read(MAX_REQUEST_BYTES) or "{}")
 
 
 def text(value: object, pattern: str) -> str:

@@ -9,19 +9,19 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import resource
 import shlex
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
-from bulkhead.node.access import ledger, status
-from bulkhead.node.access.caller import Caller, items, number, text
+from bulkhead.node.access import deploys, status
+from bulkhead.node.access.caller import Application, Caller, items, number, read_request, text
 from bulkhead.node.errors import Forbidden
 
 SETTINGS = Path("/etc/bulkhead/entry.json")  # role base
-MAX_REQUEST_BYTES = 1_000_000
 CPU_SECONDS = 120  # of each process, because a regular expression can take for ever
 STATISTICS = ["show info", "show stat", "show servers state"]
 MONITOR_PATHS = {9090: r"/api/v1/query(_range)?\?[!-~]*", 9093: r"/api/v2/alerts"}
@@ -29,38 +29,45 @@ MONITOR_SECONDS = 30
 UNIT_PATTERN = r"[\w@:.*?\[\]\\!-]{1,256}"
 LATEST_MICROSECONDS = 10**17
 
-Request = dict[str, Any]
 
-
-def fence(_caller: Caller, _arguments: list[str], _request: Request) -> None:
+def fence(_caller: Caller, _arguments: list[str]) -> None:
     from bulkhead.node.probes import node
 
     if record := node.fence({})["record"]:
         print(json.dumps(record))
 
 
-def release(caller: Caller, arguments: list[str], _request: Request) -> None:
-    from bulkhead.node.application import probe
+def etcd(caller: Caller, _arguments: list[str]) -> None:
+    from bulkhead.node.access import ledger
 
-    action, suffix = arguments
-    text(action, "list")
-    listing = probe.release({"suffix": caller.application(suffix).suffix})
-    print(json.dumps(status.without_digests(listing)))
+    ledger.calls(caller, read_request())
 
 
-def runtime_api(_caller: Caller, arguments: list[str], _request: Request) -> None:
+def release(caller: Caller, application: Application, arguments: list[str]) -> None:
+    if arguments == ["list"]:
+        from bulkhead.node.application import probe
+
+        print(json.dumps(status.without_digests(probe.release({"suffix": application.suffix}))))
+    else:
+        deploys.release(caller, application, arguments)
+
+
+def runtime_api(caller: Caller, arguments: list[str]) -> None:
     from bulkhead.node.probes import runtime_api
 
     if arguments != STATISTICS:
-        raise Forbidden("a viewer may only read HAProxy's statistics")
-    runtime_api.send(STATISTICS)
+        deploys.require_holds(caller, arguments)
+    runtime_api.send(arguments)
 
 
-def monitor_api(caller: Caller, _arguments: list[str], request: Request) -> None:
+def monitor_api(caller: Caller, _arguments: list[str]) -> None:
     from bulkhead.node.probes import monitor_api
 
     if caller.is_limited:
-        raise Forbidden(f"the metrics have the paths of applications that {caller.name} may not view")
+        raise Forbidden(
+            f"the metrics have the paths of all applications, but {caller.name} is limited to some"
+        )
+    request = read_request()
     port = number(request["port"], 65535)
     requests = [
         (text(method, "GET"), text(path, MONITOR_PATHS[port]), None)
@@ -70,9 +77,11 @@ def monitor_api(caller: Caller, _arguments: list[str], request: Request) -> None
     monitor_api.main({"address": address, "port": port, "seconds": MONITOR_SECONDS, "requests": requests})
 
 
-def journal(caller: Caller, _arguments: list[str], request: Request) -> None:
+def journal(caller: Caller, _arguments: list[str]) -> None:
     from bulkhead.node.probes import journal
 
+    resource.setrlimit(resource.RLIMIT_CPU, (CPU_SECONDS, CPU_SECONDS))
+    request = read_request()
     times = ("seconds", "since", "until", "resume")
     query = {
         **{name: int(number(request[name], LATEST_MICROSECONDS)) for name in times},
@@ -94,29 +103,43 @@ def journal(caller: Caller, _arguments: list[str], request: Request) -> None:
 
 
 # Each imports only what it needs, because `status` waits for it.
-COMMANDS: dict[str, Callable[[Caller, list[str], Request], None]] = {
-    "etcd": ledger.read,
+COMMANDS: dict[str, Callable[[Caller, list[str]], None]] = {
+    "applied": deploys.applied,
+    "etcd": etcd,
     "fence": fence,
     "journal": journal,
     "monitor_api": monitor_api,
     "node": status.report,
-    "release": release,
+    "outcomes": deploys.outcomes,
+    "pinned": deploys.pinned,
     "runtime_api": runtime_api,
+    "true": lambda _caller, _arguments: None,
+}
+# The caller adds the application's suffix to these names, as in `release-blog`.
+PROGRAMS: dict[str, Callable[[Caller, Application, list[str]], None]] = {
+    "build-release": deploys.build,
+    "haproxy-marks": deploys.marks,
+    "live-release": deploys.live_release,
+    "release": release,
 }
 
 
 def run(caller: Caller, command: str) -> None:
-    name, *arguments = shlex.split(command) or [""]
-    if name not in COMMANDS:
-        raise Forbidden(f"{caller.name} is a viewer, whose key runs only Bulkhead's read-only commands")
-    request = json.loads(sys.stdin.buffer.read(MAX_REQUEST_BYTES) or "{}")
-    COMMANDS[name](caller, arguments, request)
+    arguments = shlex.split(command)
+    if arguments[:1] == ["--ticket"]:
+        caller, arguments = replace(caller, ticket=arguments[1]), arguments[2:]
+    name, *arguments = arguments or [""]
+    if program := re.fullmatch(rf"({'|'.join(PROGRAMS)})(-\w+)?", name):
+        PROGRAMS[program[1]](caller, caller.application(program[2] or ""), arguments)
+    elif name in COMMANDS:
+        COMMANDS[name](caller, arguments)
+    else:
+        raise Forbidden(f"the key of {caller.name} has no shell, and runs only Bulkhead's commands")
 
 
 def main(arguments: list[str]) -> int:
     key, command = arguments
     os.chdir("/")
-    resource.setrlimit(resource.RLIMIT_CPU, (CPU_SECONDS, CPU_SECONDS))
     try:
         run(Caller.of(key, json.loads(SETTINGS.read_text())), command)
     except Forbidden as refusal:

@@ -1,15 +1,15 @@
-"""The probe of `bulkhead status`, for a viewer."""
+"""The probe of `bulkhead status`, for a restricted key."""
 
 from __future__ import annotations
 
 import json
 from typing import Any
 
-from bulkhead.node.access import ledger
+from bulkhead.node.access import entries
 from bulkhead.node.access.caller import Caller, items, number, text
 from bulkhead.node.errors import Forbidden
 
-# The parts that a viewer may read, by module. The caller's own list of modules is ignored.
+# The parts that such a key may read, by module. The caller's own list of modules is ignored.
 PARTS = {
     "probes.node": ("units", "disks", "volumes", "certificates", "version", "fence", "firewall", "updates"),
     "probes.busy": ("busy",),
@@ -38,7 +38,7 @@ APPLICATIONS_AT_ONCE = 2
 UNIT = r"\w[\w@:.\\-]{0,255}"
 
 
-def report(caller: Caller, arguments: list[str], _request: object) -> None:
+def report(caller: Caller, arguments: list[str]) -> None:
     from bulkhead.node.probes import node
 
     (argument,) = arguments
@@ -59,7 +59,7 @@ def settings_of(caller: Caller, requested: dict[str, Any]) -> dict[str, Any]:
     application = caller.application(requested["suffix"])
     parts = items(requested["parts"], len(MODULES))
     if unknown := [part for part in parts if part not in MODULES]:
-        raise Forbidden(f"a viewer may not read {unknown[0]!r:.80}")
+        raise Forbidden(f"{caller.name} may not read {unknown[0]!r:.80}")
     age, step = requested.get("history", (60, 5))
     return {
         "parts": parts,
@@ -95,8 +95,8 @@ def redact(caller: Caller, parts: dict[str, Any]) -> None:
         parts["release"] = without_digests(parts["release"])
     if "traffic" in parts and caller.is_limited:
         parts["traffic"] = {pool: seen for pool, seen in parts["traffic"].items() if pool in caller.pools}
-    for _, entries in parts.get("operations", {}).get("operations", ()):
-        entries[:] = [ledger.visible(caller, entry) for entry in entries]
+    for _, rows in parts.get("operations", {}).get("operations", ()):
+        rows[:] = [entries.visible(caller, entry) for entry in rows]
 
 
 def without_digests(listing: dict[str, Any]) -> dict[str, Any]:

@@ -9,6 +9,11 @@ from typing import Any
 from bulkhead.node.etcd_gateway import Gateway, decode, encode, end_of
 
 LOCK = "/bulkhead/lock"
+# A random value that names this etcd's sequence of revisions. Its cluster id cannot: an etcd bootstrapped
+# again on the same addresses has the same id, and hosts would mistake its low revisions for old operations.
+EPOCH = "/bulkhead/epoch"
+LEASE_SECONDS = 60
+KEPT = 200  # operations
 START = "/bulkhead/ledger/"
 END = end_of(START)
 

@@ -7,6 +7,8 @@ code 3: etcd refused a call, and its reason is on standard error. Exit code 4: e
 
 import json
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from bulkhead.node.errors import REFUSED
@@ -21,24 +23,26 @@ SILENT = 4
 
 def main(settings: dict[str, Any]) -> None:
     request = json.loads(settings["request"])
-    user = settings.get("user", USER)
-    print(json.dumps(send(request["node_address"], user, settings["passwords"], request["calls"])))
-
-
-def send(address: str, user: str, passwords: list[str], calls: list[Any]) -> list[dict[str, Any]]:
     responses = []
     lease = ""
-    try:
-        gateway = Gateway(f"{address}:{PORT}", AUTHORITY, RESPONSE_SECONDS)
-        gateway.sign_in(user, *passwords)
-        for path, body in calls:
+    with session(request["node_address"], settings.get("user", USER), settings["passwords"]) as gateway:
+        for path, body in request["calls"]:
             text = json.dumps(body).replace("$LEASE", lease)
             responses.append(gateway.call(path, **json.loads(text)))
             lease = str(responses[-1].get("ID", lease))
+    print(json.dumps(responses))
+
+
+@contextmanager
+def session(address: str, user: str, passwords: list[str]) -> Iterator[Gateway]:
+    """Exits if a call fails."""
+    try:
+        gateway = Gateway(f"{address}:{PORT}", AUTHORITY, RESPONSE_SECONDS)
+        gateway.sign_in(user, *passwords)
+        yield gateway
     except EtcdError as error:
         print(error, file=sys.stderr)
         sys.exit(REFUSED)
     except OSError as error:
         print(f"etcd does not respond: {error}", file=sys.stderr)
         sys.exit(SILENT)
-    return responses

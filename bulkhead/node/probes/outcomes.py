@@ -107,6 +107,9 @@ def read_back(identifier: str, history: float, ago: float, limit: int) -> dict[s
 
 
 def main(_request: object) -> None:
-    query = json.loads(sys.argv[1])
+    send(json.loads(sys.argv[1]))
+
+
+def send(query: dict[str, Any]) -> None:
     result = read_back(**query) if "history" in query else read(**query)
     print(json.dumps({**result, "now": time.time()}, separators=(",", ":")))

@@ -48,7 +48,10 @@ def probe(order: dict[str, Any], port: int, path: str) -> list[Any]:
 
 
 def main(_request: object) -> None:
-    given = json.loads(sys.argv[1])
+    send(json.loads(sys.argv[1]))
+
+
+def send(given: dict[str, Any]) -> None:
     if "pages" in given:
         print(json.dumps({url: visit(given, url, port) for url, port in given["pages"].items()}))
         return

@@ -16,10 +16,11 @@ from bulkhead.node.disks.budget import deploy_reserve_bytes
 from bulkhead.node.errors import Refusal
 from bulkhead.node.layers import Stream, frames
 from bulkhead.node.platforms import this_platform
-from bulkhead.node.release import layers, links, static
+from bulkhead.node.release import layers, links, settings, static
 from bulkhead.node.release.host import ApplicationHost
 
 INTERPRETER = "/usr/bin/python3"
+RESERVED = frozenset(("etc", settings.RECORD, settings.STAGED))  # these decide on a release's settings
 
 
 @contextlib.contextmanager
@@ -60,6 +61,8 @@ def from_layers(node: ApplicationHost, release: str, sha256: str, sizes: Mapping
     if not layers.missing(node, sizes):
         with incoming(node) as directory:
             if layers.link(node, list(sizes), directory / release):
+                if reserved := sorted(RESERVED.intersection(os.listdir(directory / release))):
+                    raise Refusal(f"the archive's entry {reserved[0]!r} is reserved; build the release again")
                 _install(node, directory / release, sha256, sizes)
     return layers.missing(node, sizes)
 

@@ -55,7 +55,9 @@ def collect(node: ApplicationHost) -> None:
     url_root = merged / node.static["url"].strip("/")
     url_root.mkdir(parents=True)
     for release in _newest_first(node):
-        link_files(node.releases / release / "app" / node.static["directory"], url_root)
+        tree = (node.releases / release).resolve()
+        if source := _inside(tree, tree / "app" / node.static["directory"]):
+            link_files(tree, source, url_root)
     temporary = node.directory / ".static.new"
     temporary.unlink(missing_ok=True)
     temporary.symlink_to(merged.name)
@@ -69,7 +71,13 @@ def _remove_merged(node: ApplicationHost, keep: pathlib.Path | None = None) -> N
             shutil.rmtree(other)
 
 
-def link_files(source: str | pathlib.Path, place: str | pathlib.Path) -> None:
+def _inside(tree: pathlib.Path, path: str | pathlib.Path) -> str:
+    """The real path, or "" if it is outside: through a writable directory, it could name any file of root."""
+    real = os.path.realpath(path)
+    return real if real.startswith(f"{tree}/") else ""
+
+
+def link_files(tree: pathlib.Path, source: str, place: str | pathlib.Path) -> None:
     """Adds the files that `place` lacks."""
     if not os.path.isdir(source):
         return
@@ -81,6 +89,8 @@ def link_files(source: str | pathlib.Path, place: str | pathlib.Path) -> None:
                 if entry.name not in is_directory:
                     os.mkdir(destination)
                 if is_directory.get(entry.name, True):  # unless a newer release has a file there
-                    link_files(entry.path, destination)
-            elif entry.name not in is_directory and os.path.isfile(entry):
-                os.link(os.path.realpath(entry) if entry.is_symlink() else entry, destination)
+                    link_files(tree, entry.path, destination)
+            elif entry.name not in is_directory:
+                file = _inside(tree, entry.path) if entry.is_symlink() else entry.path
+                if os.path.isfile(file):
+                    os.link(file, destination)

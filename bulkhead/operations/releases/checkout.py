@@ -18,6 +18,7 @@ from bulkhead.cluster import ledger
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Host, Inventory, store_of
 from bulkhead.config.places import FILES, project
+from bulkhead.config.role import is_deployer
 from bulkhead.errors import Error, RefusedError
 from bulkhead.operations.releases.build import git
 from bulkhead.operations.releases.build.source import source_paths
@@ -58,7 +59,9 @@ class Checkout:
 
     def _read(self, host: Host) -> str:
         command = f"if test -s {RECORD}; then cat {RECORD}; else echo {{}}; fi"
-        return self._connections.run(host, command, timeout_seconds=SECONDS).stdout
+        return self._connections.run(
+            host, "applied" if is_deployer() else command, timeout_seconds=SECONDS
+        ).stdout
 
     def _files(self) -> dict[str, str]:
         """The digest of each file, by its path in the project."""

@@ -62,6 +62,7 @@ class Operation:
         may_go_without: bool = False,
         if_possible: bool = False,
         exempt: Collection[str] = (),
+        wait_seconds: float = 0,
     ) -> Iterator[Actions]:
         """Holds the environment's lock. `without` is the operator's reason to run without it.
 
@@ -75,6 +76,7 @@ class Operation:
             without=without,
             may_go_without=may_go_without,
             if_possible=if_possible,
+            wait_seconds=wait_seconds,
         ) as actions:
             if not without and self.name.partition(" ")[0] not in FOR_ANY_VERSION:
                 self._checks.append(partial(require_converged, self.inventory, connections, exempt))

@@ -3,7 +3,7 @@
 # exists and is not changed.
 base_operators: []
 
-# What the commands of a viewer take from the host. The shared inventory sets it.
+# What the commands of restricted keys take from the host. The shared inventory sets it.
 base_entry_settings: {}
 
 # Former operators. Their accounts are locked and their keys removed. Their files stay.

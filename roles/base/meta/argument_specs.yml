@@ -23,13 +23,13 @@ argument_specs:
             description: Public SSH keys. Others are removed.
           role:
             type: str
-            choices: [admin, viewer]
+            choices: [admin, deployer, viewer]
             default: admin
-            description: An admin has an account and a shell. A viewer can only run the read-only commands.
+            description: An admin has a shell. A viewer can run the read-only commands, and a deployer also deploys.
           applications:
             type: list
             elements: str
-            description: The applications that a viewer can see. Without it, all.
+            description: The applications of a deployer or viewer. Without it, all.
           sudo:
             type: bool
             default: true
@@ -37,7 +37,7 @@ argument_specs:
       base_entry_settings:
         type: dict
         default: {}
-        description: What the commands of a viewer take from the host. The shared inventory sets it.
+        description: What the commands of restricted keys take from the host. The shared inventory sets it.
       base_former_operators:
         type: list
         elements: str

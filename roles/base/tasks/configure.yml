@@ -15,7 +15,7 @@
       - path: [/etc/bulkhead, "{{ __base_entry_home }}", "{{ __base_entry_home }}/.ssh"]
         directory: true
         mode: "0755"
-      # Both files also exist without a viewer, so that the last one can be removed.
+      # Both files also exist without a restricted key, so that the last one can be removed.
       - path: /etc/bulkhead/entry.json
         template: entry.json.j2
         mode: "0600"

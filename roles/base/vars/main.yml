@@ -50,7 +50,7 @@ __base_sudoers: /etc/sudoers.d/bulkhead-operators
 __base_former_keys: >-
   {{ __base_without_account | map('regex_replace', '^(.*)$', '/home/\1/.ssh/authorized_keys') }}
 __base_admins: "{{ base_operators | admins }}"
-# A viewer may have been an admin, with an account.
+# A deployer or viewer may have been an admin, with an account.
 __base_without_account: >-
   {{ base_former_operators + base_operators | reject('in', __base_admins) | map(attribute='name') | list }}
 __base_restricted_keys: "{{ base_operators | restricted_keys }}"

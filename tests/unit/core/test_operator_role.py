@@ -29,7 +29,7 @@ def caller(applications: list[str] | None) -> Caller:
         {"name": "shop", "suffix": "", "pools": ["web"]},
         {"name": "blog", "suffix": "-blog", "pools": ["blog.web"]},
     ]
-    keys = {"id": {"name": "ann", "applications": applications}}
+    keys = {"id": {"name": "ann", "role": "viewer", "applications": applications}}
     return Caller.of("id", {"keys": keys, "applications": every, "node_address": "127.0.0.1", "disks": []})
 
 
@@ -102,9 +102,12 @@ def test_status_hides_digests_and_other_applications(applications: list[str] | N
         (9090, "GET", "/api/v1/query?query=up HTTP/1.1\r\n"),
     ],
 )
-def test_monitors_are_only_queried(port: int, method: str, path: str) -> None:
+def test_monitors_are_only_queried(
+    port: int, method: str, path: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(entry, "read_request", lambda: {"port": port, "requests": [[method, path, None]]})
     with pytest.raises(Forbidden):
-        entry.monitor_api(caller(None), [], {"port": port, "requests": [[method, path, None]]})
+        entry.monitor_api(caller(None), [])
 
 
 def test_viewer_reads_the_inventory_without_a_vault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

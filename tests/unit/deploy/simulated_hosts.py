@@ -24,9 +24,10 @@ from bulkhead.errors import Error, UnreachableError
 from bulkhead.node.application.service_environment import digests
 from bulkhead.node.release.commands import parse_args
 from bulkhead.node.schema.plan import LIVE, PAUSE, READY, SchemaPlan
-from bulkhead.operations.commands.deploy import certificates, examine, migrate, run, settings, target
+from bulkhead.operations.commands.deploy import examine, migrate, run, settings, target
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.releases.manifest import PROGRAM, Manifest, Release
+from bulkhead.operations.tiers import certificates
 from bulkhead.operations.tiers.app_servers import drain
 from bulkhead.operations.tiers.application import cluster, facts, live_settings
 from bulkhead.operations.tiers.load_balancers.site_hold import SiteHold

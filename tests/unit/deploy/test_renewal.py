@@ -8,7 +8,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from bulkhead.operations.commands.deploy.certificates import _has_same_authorities, _names_if_due
+from bulkhead.operations.tiers.certificates import _has_same_authorities, _names_if_due
 
 
 def certificate(days_left):

@@ -15,6 +15,7 @@ from bulkhead.config.description.own_settings import Settings as OwnSettings
 from bulkhead.config.description.own_settings import converged_fields, differing, with_values
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
+from bulkhead.config.role import is_deployer
 from bulkhead.errors import SettingsError
 from bulkhead.node.application.service_environment import digests
 from bulkhead.operations.commands.deploy import environment, left_out, restore_warning, resume
@@ -147,7 +148,7 @@ def prepare(
     state = _read_state(inventory, connections, application)
     request = _with_resumed(request, state.last, inventory.command_line)
     _require_current_checkout(state.checkout, request, inventory.command_line)
-    if request.operation == ROLLBACK:
+    if request.operation == ROLLBACK and not is_deployer():
         host_settings = _without_stale_secrets(host_settings, state.checkout, say)
     settings = _deploy_settings(inventory, request, state.facts)
     facts.require_hosts(state.facts, settings.max_failed, skipped)  # before a build, which takes minutes
@@ -206,8 +207,8 @@ def _without_stale_secrets(
 
 
 def _server_for_early_check(nodes: Mapping[str, AppNode]) -> str | None:
-    """Only a first deploy checks its settings before the build has finished."""
-    if any(node.current or node.missed or node.unfinished for node in nodes.values()):
+    """Only an admin's first deploy checks its settings before the build has finished."""
+    if is_deployer() or any(node.current or node.missed or node.unfinished for node in nodes.values()):
         return None
     return next((host for host, node in nodes.items() if node.has_pools), None)
 
@@ -254,6 +255,8 @@ def _host_settings(
 ) -> dict[str, OwnSettings]:
     """Also of skipped hosts. A mistake in them does not block a rollback."""
     hosts = [host for tier in facts.application_hosts(inventory, application) for host in tier]
+    if is_deployer():  # each host puts its own in their place
+        return {host.name: {"values": {}, "aliases": {}, "secrets": {}} for host in hosts}
     try:
         settings = environment.of_hosts(inventory, hosts, only_secrets=request.operation == ROLLBACK)
     except SettingsError as error:
@@ -310,7 +313,7 @@ def _to_send(settings: OwnSettings, request: DeployRequest) -> OwnSettings:
 
 def _with_changes(node: AppNode, settings: OwnSettings) -> AppNode:
     """A rollback has only secrets, and changes no settings of a release that already runs."""
-    if node.current is None or "values" not in settings:
+    if node.current is None or "values" not in settings or is_deployer():
         return node
     return replace(node, changed_settings=tuple(differing(node.settings, digests(settings))))
 

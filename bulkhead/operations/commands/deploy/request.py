@@ -22,3 +22,4 @@ class DeployRequest:
     accept_data_loss: bool = False
     overwrite: bool = False  # what another checkout has applied
     keeps_release: bool = False  # only the settings change; nothing is built or migrated
+    wait_seconds: int = 0  # for the lock

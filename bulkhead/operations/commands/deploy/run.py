@@ -12,9 +12,10 @@ from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.traffic import unix_now
 from bulkhead.config.description.forms import GitRef
 from bulkhead.config.inventory import Inventory, store_of
+from bulkhead.config.role import is_deployer
 from bulkhead.config.schema import Model, problems_with
 from bulkhead.errors import Error, PartialError, SettingsError, escaped
-from bulkhead.operations.commands.deploy import certificates, left_out, prune
+from bulkhead.operations.commands.deploy import left_out, prune
 from bulkhead.operations.commands.deploy.examine import final_plan, require_consent
 from bulkhead.operations.commands.deploy.migrate import Migrator
 from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, DeployPlan
@@ -29,7 +30,9 @@ from bulkhead.operations.commands.deploy.verification.verifier import Verifier
 from bulkhead.operations.releases.store import live_release
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.stop import stoppable
+from bulkhead.operations.tiers import certificates
 from bulkhead.operations.tiers.workers.cluster import WorkerCluster, wait_counted
+from bulkhead.status.facts import VISITOR_PARTS, as_visitor, probe_hosts
 from bulkhead.terminal import live
 from bulkhead.terminal.live import as_json
 from bulkhead.terminal.text import plural
@@ -52,7 +55,10 @@ def operate(
     _require_valid(inventory, request)
     skipped = left_out.parse(inventory, request.skip)
     operation = _operation(inventory, request, say)
-    with operation.locked(connections, exempt=skipped) as actions:
+    with operation.locked(connections, exempt=skipped, wait_seconds=request.wait_seconds) as actions:
+        if is_deployer():
+            nodes = probe_hosts(inventory, connections, inventory.hosts("load_balancers"), only=VISITOR_PARTS)
+            inventory = as_visitor(inventory, nodes.values())
         prepared = prepare(inventory, connections, actions, request, operation.say)
         Deployment(operation, connections, actions, prepared, say, started).run()
 
@@ -181,11 +187,11 @@ class Deployment:
     def _record_live_release(self) -> None:
         """Records the release for a recovery, and the project's files for other checkouts."""
         live_release.record(self._inventory, self._connections, self._plan.target.id, self._say)
-        if self._plan.operation == DEPLOY:
+        if self._plan.operation == DEPLOY and not is_deployer():  # who applies no inventory
             self._prepared.state.checkout.record(self._operation.name, self._say)
 
     def _renew_certificates(self) -> None:
-        if self._plan.operation == DEPLOY:
+        if self._plan.operation == DEPLOY and not is_deployer():  # the CA's key is in the vault
             self._has_due_certificates = not certificates.renew(
                 self._inventory.cluster, self._connections, self._prepared.skipped, self._say
             )

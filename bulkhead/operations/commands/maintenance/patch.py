@@ -15,6 +15,7 @@ from bulkhead.config.tiers import TIERS
 from bulkhead.errors import (
     FATAL,
     Error,
+    FailedError,
     PartialError,
     RefusedError,
     SettingsError,
@@ -29,6 +30,7 @@ from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.rolling import Entries, Plan, left_out, past_operations, roll, services_for
 from bulkhead.operations.skeleton.service import Report, Service
+from bulkhead.operations.tiers import certificates
 from bulkhead.operations.tiers.application import runs
 from bulkhead.operations.tiers.catalog import services_of
 from bulkhead.operations.tiers.load_balancers.failover import deadline
@@ -102,6 +104,12 @@ def operate(operation: Operation, connections: Connections, request: Request) ->
         for line in runs.warnings(inventory, connections, fate):
             operation.say(line)
         run(operation, hosts, services, request, past_operations(inventory, connections))
+        left_out = inventory.everyone.keys() - selected(inventory, request.target)
+        if not operation.dry_run and not certificates.renew(inventory, connections, left_out, operation.say):
+            raise FailedError(
+                "The hosts are patched, but certificates that are due were not renewed.",
+                hint="Fix the cause above, then run: bulkhead converge",
+            )
 
 
 def selected(inventory: Inventory, target: str | None) -> list[str]:

@@ -8,9 +8,11 @@ from typing import Any
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.description.application import Application
 from bulkhead.config.inventory import Host, Inventory, store_of
+from bulkhead.config.role import is_deployer
 from bulkhead.config.sources.ansible_values import resolved
 from bulkhead.config.tiers import tiers_of
 from bulkhead.errors import HostError, SettingsError, UnreachableError
+from bulkhead.node.build_unit import hiding_releases
 from bulkhead.node.credentials import is_ambiguous
 from bulkhead.node.layers import identity
 from bulkhead.operations.releases.build import additions, inputs, modules
@@ -52,7 +54,8 @@ def _reachable_builder(inventory: Inventory, connections: Connections, say: Say)
 def _about(connections: Connections, builder: Host) -> tuple[Platform, str]:
     """Returns the builder's platform and Python version."""
     try:
-        about = ON_BUILDER.json(connections, builder, "about")
+        program = ON_BUILDER.of(builder.suffix) if is_deployer() else ON_BUILDER
+        about = program.json(connections, builder, "about")
     except HostError as error:
         reason = f"the builder did not report its platform: {error.reason}"
         if isinstance(error, UnreachableError):
@@ -78,7 +81,7 @@ def find_or_build(
     """
     application = inventory.checked_application()
     builder = _reachable_builder(inventory, connections, say)
-    secrets = secrets_of(builder)
+    secrets = {} if is_deployer() else secrets_of(builder)  # the builder adds them for a deployer
     build_inputs = inputs.read(
         application, revision, inventory.variables.get("application_environment") or ()
     )
@@ -209,10 +212,7 @@ def build(
         "build": [list(command) for command in application.build],
         **order,
     }
-    # A release is built at its final path, and a build must not see or change the releases in service.
-    hidden = (
-        [f"BindPaths=/srv/{application.name}/build:/srv/{application.name}/releases"] if shares_host else []
-    )
+    hidden = hiding_releases(application.name) if shares_host else []
     store, problem = session.store, f"release {release} could not be built"
     with adding(store):
         present = intact_layers(store)

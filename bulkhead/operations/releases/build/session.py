@@ -13,7 +13,9 @@ from typing import Any
 from bulkhead.cluster.connections import Connections, Result
 from bulkhead.cluster.programs import Program
 from bulkhead.config.inventory import Host
+from bulkhead.config.role import is_deployer
 from bulkhead.errors import CommandError, HostError
+from bulkhead.node.build_unit import TIMEOUT_SECONDS
 from bulkhead.node.layers import header
 from bulkhead.operations.releases.build import unit
 from bulkhead.operations.releases.build.inputs import source_layers
@@ -23,7 +25,6 @@ from bulkhead.operations.releases.manifest import Say, layer_file
 from bulkhead.status.units import byte_count
 
 ON_BUILDER = Program("build-release")
-BUILD_TIMEOUT_SECONDS = 7200  # a first build may compile packages, and downloads all layers
 # Sending a source up to this size is faster than asking what the builder lacks.
 SMALL_SOURCE_BYTES = 200_000
 LARGE_UPLOAD_BYTES = 5_000_000  # takes long enough to be announced
@@ -59,16 +60,17 @@ class Session:
     def _call(self, command: str, request: bytes, problem: str, properties: Sequence[str]) -> Any:
         builder = self.builder
         results: list[Any] = []
-        line = unit.command_line(builder, ON_BUILDER.argv(command), BUILD_TIMEOUT_SECONDS, properties)
+        line = unit.command_line(builder, ON_BUILDER.argv(command), TIMEOUT_SECONDS, properties)
+        line = ON_BUILDER.of(builder.suffix).command(command) if is_deployer() else f"sudo -n -- {line}"
         try:
             with contextlib.closing(self._reader(results)) as reader:
                 next(reader)
                 self._connections.follow(
                     builder,
-                    f"sudo -n -- {line}",
+                    line,
                     reader.send,
                     input=io.BytesIO(request),
-                    seconds=BUILD_TIMEOUT_SECONDS,
+                    seconds=TIMEOUT_SECONDS,
                     shown=f"{ON_BUILDER} {command}",
                 )
         except CommandError as error:

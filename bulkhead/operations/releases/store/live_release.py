@@ -3,7 +3,6 @@
 The table is in the database `postgres`, which applications cannot access.
 """
 
-import base64
 import json
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
@@ -12,31 +11,11 @@ from bulkhead.cluster import fencing
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.patroni import PSQL
 from bulkhead.config.inventory import Host, Inventory, store_of
+from bulkhead.config.role import is_deployer
+from bulkhead.node.databases.live_release import recording
 from bulkhead.operations.releases.store.local import LOCKS, manifest_of
 
 SECONDS = 15.0
-# Adds a row unless the latest has this release. Details that the controller lacks come from earlier rows.
-RECORD = """\
-SELECT pg_is_in_recovery() AS standby \\gset
-\\if :standby
-\\quit
-\\endif
-SET client_min_messages = warning;
-CREATE SCHEMA IF NOT EXISTS bulkhead;
-CREATE TABLE IF NOT EXISTS bulkhead.releases
-    (since timestamptz PRIMARY KEY, id text NOT NULL, commit text, lock_name text, lock text);
-WITH given AS (
-    SELECT * FROM json_populate_record(NULL::bulkhead.releases,
-                                       convert_from(decode('{row}', 'base64'), 'UTF8')::json)
-), earlier AS (SELECT * FROM bulkhead.releases WHERE id = (SELECT id FROM given) ORDER BY since DESC LIMIT 1)
-INSERT INTO bulkhead.releases
-SELECT clock_timestamp(), id, coalesce(nullif(given.commit, ''), earlier.commit, ''),
-       coalesce(nullif(given.lock_name, ''), earlier.lock_name, ''),
-       coalesce(nullif(given.lock, ''), earlier.lock, '')
-FROM given LEFT JOIN earlier USING (id)
-WHERE id IS DISTINCT FROM (SELECT id FROM bulkhead.releases ORDER BY since DESC LIMIT 1);
-\\echo recorded
-"""
 READ = """\
 SELECT pg_is_in_recovery() OR to_regclass('bulkhead.releases') IS NULL AS nothing \\gset
 \\if :nothing
@@ -67,10 +46,12 @@ def record(
     live = LiveRelease(release, manifest.commit if manifest else commit)
     if manifest and manifest.lock and (file := store / LOCKS / manifest.lock).exists():
         live = LiveRelease(release, manifest.commit, manifest.lock, file.read_text())
-    script = _own_table(RECORD, inventory).format(
-        row=base64.b64encode(json.dumps(asdict(live)).encode()).decode()
-    )
-    if not _on_primary(connections, hosts, script):
+    if is_deployer():
+        printed = _on_primary(connections, hosts, json.dumps(asdict(live)), f"live-release{inventory.suffix}")
+    else:
+        table = inventory.footprint.identifier("bulkhead.releases")
+        printed = _on_primary(connections, hosts, recording(asdict(live), table))
+    if not printed:
         say(
             f"WARNING: could not record {release} in the primary database, so a recovery would deploy an "
             "earlier release. The next deploy records it, even if nothing has changed."
@@ -89,11 +70,18 @@ def _own_table(script: str, inventory: Inventory) -> str:
     return script.replace("bulkhead.releases", inventory.footprint.identifier("bulkhead.releases"))
 
 
-def _on_primary(connections: Connections, hosts: list[Host], script: str, *, required: bool = False) -> str:
+def _on_primary(
+    connections: Connections,
+    hosts: list[Host],
+    script: str,
+    command: str = f"{PSQL} postgres",
+    *,
+    required: bool = False,
+) -> str:
     """Returns the script's output. The script must quit on a standby. `required`: if there is no output,
     raises the error of any host that failed."""
     outputs = connections.map_hosts(
-        hosts, lambda host: connections.run(host, f"{PSQL} postgres", input=script, timeout_seconds=SECONDS)
+        hosts, lambda host: connections.run(host, command, input=script, timeout_seconds=SECONDS)
     )
     printed = "".join(result.stdout for result in outputs.values() if not isinstance(result, Exception))
     for result in outputs.values():

@@ -12,6 +12,7 @@ from bulkhead.config.description.application import Application
 from bulkhead.config.description.background import services_of
 from bulkhead.config.description.own_settings import Settings
 from bulkhead.config.inventory import Host, Inventory
+from bulkhead.config.role import is_deployer
 from bulkhead.errors import FATAL, Error, HostError, UnreachableError
 from bulkhead.node.release.services import KINDS
 from bulkhead.node.waiting import poll_until
@@ -82,7 +83,8 @@ class DeployCluster(Pools):
 
     def check(self, host: str, release: str, say: Callable[[str], None]) -> None:
         """Raises RefusedError if a problem of the settings blocks the deploy."""
-        live_settings.require_accepted(self._inventory, self._connections, self._inventory.host(host))
+        if not is_deployer():  # the converge that added the key has checked this
+            live_settings.require_accepted(self._inventory, self._connections, self._inventory.host(host))
         problems = self.load_settings(host, release)["problems"]
         checks.enforce(
             self._application.checks,

@@ -9,7 +9,7 @@ from bulkhead.cluster import backups, disks
 from bulkhead.config import opt_out
 from bulkhead.config.backup_hosts import repository_hosts
 from bulkhead.config.inventory import Inventory
-from bulkhead.config.role import is_viewer
+from bulkhead.config.role import is_restricted
 from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
@@ -84,7 +84,7 @@ def _are_enabled(audit: Audit) -> bool:
     databases = audit.inventory.hosts("databases")
     if not databases:
         return False
-    if not databases[0].variables.get(KEY) and not is_viewer():
+    if not databases[0].variables.get(KEY) and not is_restricted():
         message = f"the databases have no backups: the secret {KEY} is missing"
         hint = "bulkhead lab.up" if audit.in_lab else "bulkhead secrets && bulkhead converge databases"
         audit.report(Code.backup_key_missing, audit.environment, message, hint)

@@ -11,7 +11,14 @@ from bulkhead.node.application import health
 from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.deploy.verification.background import in_background
 from bulkhead.operations.releases.store.local import RELEASE_ID
-from bulkhead.status.outside import Connection, check_address, client_context, operator_headers, public_name
+from bulkhead.status.outside import (
+    Connection,
+    check_address,
+    client_context,
+    is_closed,
+    operator_headers,
+    public_name,
+)
 
 DEADLINE_SECONDS = 60
 POLL_SECONDS = 0.25
@@ -35,6 +42,9 @@ def check(
     say: Callable[[str], None],
 ) -> list[str]:
     """Returns a problem for each public address that sends no healthy response before the deadline."""
+    if is_closed(inventory):
+        say("Skipped the external check: a deployer cannot pass maintenance mode or site_login.")
+        return []
     public = _addresses(inventory, say)
     if not public:
         say("Skipped the external check: the inventory has no public address.")

@@ -11,7 +11,7 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.node.application.health import host_header
 from bulkhead.node.load_balancers.browser import LOOP, Browser, Page, shown
 from bulkhead.operations.releases.known_warnings import PAGES, KnownWarnings
-from bulkhead.status.outside import Connection, client_context, operator_headers, public_names
+from bulkhead.status.outside import Connection, client_context, is_closed, operator_headers, public_names
 from bulkhead.terminal.text import plural
 
 RESPONSE_SECONDS = 10
@@ -129,7 +129,7 @@ def of_site(inventory: Inventory, application: Application) -> Visit:
             return connection
         raise ConnectionError
 
-    urls = list(pages_of(inventory, application)) if addresses else []
+    urls = list(pages_of(inventory, application)) if addresses and not is_closed(inventory) else []
     return Visit(Browser(names, connect, operator_headers(inventory)), urls, application.checks)
 
 

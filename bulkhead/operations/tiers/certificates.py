@@ -1,4 +1,4 @@
-"""Renews the hosts' certificates after a deploy, for teams that rarely converge."""
+"""Renews the hosts' certificates after a deploy or a patch, for teams that rarely converge."""
 
 import contextlib
 from collections.abc import Callable, Collection, Mapping
