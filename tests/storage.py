@@ -40,7 +40,7 @@ class Node:
         return testinfra.get_host(f"ansible://{self.name}")
 
     def podman(self, action: str) -> None:
-        self._nodes.strike(self.name, action)
+        self._nodes.inject(self.name, action)
 
     def boot(self) -> None:
         self.podman("start")

@@ -39,7 +39,7 @@ def failover(
         operate(
             *run,
             partial(away, what),
-            what=what,
+            target=what,
             drain_deadline=drain_deadline,
             without_lock=without_lock,
         )

@@ -88,9 +88,9 @@ add_environment.short_flags = new.short_flags = {"hosts": []}  # -h is help
 )
 def secrets(_context: Context, file: str | None = None, rotate: bool = False, revoke: bool = False) -> int:
     """Generate missing secrets, encrypted with Ansible Vault."""
-    from bulkhead.projects.files import make_secrets
+    from bulkhead.projects.files import generate_secrets
 
-    return make_secrets(file, rotate=rotate, revoke=revoke)
+    return generate_secrets(file, rotate=rotate, revoke=revoke)
 
 
 @operation()

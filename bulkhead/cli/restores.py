@@ -58,7 +58,7 @@ def restore(
             copy.operate(copying, connections, into, to=to, remove=remove)
             return
         name = f"{RESTORE} --to '{to}'" if to else RESTORE
-        if application.is_meant(inventory, to, all_apps=all_apps):
+        if application.is_selected(inventory, to, all_apps=all_apps):
             application.operate(Operation(inventory, name, yes, dry_run), connections, str(to))
             return
         restoring = Operation(inventory, name, yes, dry_run, kind=RESTORE)

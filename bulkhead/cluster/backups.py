@@ -55,7 +55,7 @@ class WalQueue:
 @dataclass(frozen=True)
 class HostBackups:
     at: float | None  # of the last poll. None: not polled yet
-    leads: bool
+    is_primary: bool
     waiting: int  # WAL files that the primary has not archived yet
     repositories: tuple[Repository, ...]
     verified: Drill | None
@@ -70,7 +70,7 @@ def parse(data: Mapping[str, Any]) -> HostBackups:
     state, drill = data["state"] or {}, data["drill"] or {}
     return HostBackups(
         at=state.get("at"),
-        leads=bool(state.get("leads")),
+        is_primary=bool(state.get("leads")),
         waiting=int(state.get("waiting", 0)),
         repositories=tuple(_repository(*entry) for entry in state.get("repositories", {}).items()),
         verified=_drill(drill.get("proven")),

@@ -18,7 +18,7 @@ class Provider(Protocol):
     def account(self) -> str:
         """The account, region and caller. Raises an error if the credentials are missing or expired."""
 
-    def require_rights(self, changes: Sequence[Change] = ()) -> None:
+    def require_permissions(self, changes: Sequence[Change] = ()) -> None:
         """Raises an error if the credentials cannot create the environment, or remove the hosts that
         `changes` removes. Changes nothing."""
 

@@ -198,7 +198,7 @@ class Connections:
         function: Callable[[Host], T],
         *,
         timeout_seconds: float | None = None,
-        patience_seconds: float | None = None,
+        max_wait_seconds: float | None = None,
         connected_seconds: float | None = None,
     ) -> dict[str, T | Error]:
         """Calls the function for all hosts in parallel. Returns the results by host name, in the given order.
@@ -207,7 +207,7 @@ class Connections:
             hosts,
             function,
             timeout_seconds=timeout_seconds,
-            patience_seconds=patience_seconds,
+            max_wait_seconds=max_wait_seconds,
             is_connected=lambda name: name in self._open,
             connected_seconds=connected_seconds,
         )
@@ -399,20 +399,20 @@ def map_hosts[T](
     function: Callable[[Host], T],
     *,
     timeout_seconds: float | None = None,
-    patience_seconds: float | None = None,
+    max_wait_seconds: float | None = None,
     is_connected: Callable[[str], bool] = lambda _: False,
     connected_seconds: float | None = None,
 ) -> dict[str, T | Error]:
     """Calls `function` for every host, PARALLEL_HOSTS at a time, not counting stragglers.
 
-    A host's timeout starts with its call. Slow hosts get until `patience_seconds` if one is connected,
+    A host's timeout starts with its call. Slow hosts get until `max_wait_seconds` if one is connected,
     and so merely busy, or if more than a quarter are slow, because this machine is then the bottleneck.
     `connected_seconds` replaces that limit for the connected hosts themselves."""
     targets = list(hosts)
     waiting = deque(targets)
     outcomes: queue.SimpleQueue[tuple[str, T | Exception]] = queue.SimpleQueue()
     results: dict[str, T | Error] = {}
-    calls = _Calls(timeout_seconds, patience_seconds, is_connected, connected_seconds)
+    calls = _Calls(timeout_seconds, max_wait_seconds, is_connected, connected_seconds)
 
     def call(host: Host) -> None:
         try:
@@ -446,12 +446,12 @@ class _Calls:
     def __init__(
         self,
         timeout: float | None,
-        patience: float | None,
+        max_wait: float | None,
         is_connected: Callable[[str], bool],
         connected: float | None = None,
     ) -> None:
         self.running: dict[str, float] = {}  # start times, by host
-        self._timeout, self._patience, self._is_connected = timeout, patience, is_connected
+        self._timeout, self._max_wait, self._is_connected = timeout, max_wait, is_connected
         self._connected = connected
         self._started = 0
         self._extended: set[str] = set()
@@ -486,7 +486,7 @@ class _Calls:
             self._extended.update(slow)
         late = {}
         for name in slow:
-            limit = (self._patience if name in self._extended else None) or self._timeout
+            limit = (self._max_wait if name in self._extended else None) or self._timeout
             if self._connected and self._is_connected(name):
                 limit = self._connected
             if now - self.running[name] >= limit:
@@ -505,13 +505,13 @@ def _is_overloaded() -> bool:
     return runnable > 2 * (os.cpu_count() or 1)
 
 
-def answers_of[T](outcomes: Mapping[str, T | Error], *, doing: str) -> dict[str, T]:
+def require_all[T](outcomes: Mapping[str, T | Error], *, activity: str) -> dict[str, T]:
     """The results of all hosts. Raises one error that names every host that failed."""
     failures = {name: outcome for name, outcome in outcomes.items() if isinstance(outcome, Error)}
     if failures:
         hints = list(dict.fromkeys(error.hint for error in failures.values() if error.hint))
         lines = "".join(f"\n  {error.message}" for error in failures.values())
-        message = f"{doing} failed on {len(failures)} of {len(outcomes)} hosts:{lines}"
+        message = f"{activity} failed on {len(failures)} of {len(outcomes)} hosts:{lines}"
         raise FailedError(message, hint="\n  ".join(hints))
     return {name: outcome for name, outcome in outcomes.items() if not isinstance(outcome, Error)}
 

@@ -18,7 +18,7 @@ from bulkhead.node.etcd_gateway import encode, end_of
 
 LOGIN = "etcd_operator_password"
 PREFIX = "/bulkhead/"  # the keys that the operations' user can read and write
-ANSWER_SECONDS = 12.0
+RESPONSE_SECONDS = 12.0
 
 Call = tuple[str, Mapping[str, Any]]
 
@@ -53,7 +53,7 @@ class Etcd:
             request = json.dumps({"node_address": host.node_address, "calls": calls})
             secrets = {"user": self._user, "passwords": passwords, "request": request}
             try:
-                result = Probe("etcd").run(self._connections, host, secrets=secrets, seconds=ANSWER_SECONDS)
+                result = Probe("etcd").run(self._connections, host, secrets=secrets, seconds=RESPONSE_SECONDS)
                 responses: list[dict[str, Any]] = json.loads(result.stdout)
             except CommandError as error:
                 if error.code == REFUSED:

@@ -30,7 +30,7 @@ class Server:
     queued: int
     check: str  # result of the last health check: L7OK/200, L4CON ...
     seconds_in_state: int
-    asked_again: int  # failed requests that HAProxy retried, mostly on another server
+    retries: int  # failed requests that HAProxy retried, mostly on another server
 
     @property
     def serving(self) -> bool:
@@ -75,8 +75,8 @@ def parse(info: str, stat: str, servers_state: str) -> Statistics:
         key = row["pxname"].removesuffix(TRACKING), row["svname"]
         server = _server(row, admin.get(key, {}))
         if first := servers.get(key):  # a pool's two backends count as one
-            sessions, retries = first.sessions + server.sessions, first.asked_again + server.asked_again
-            server = replace(first, sessions=sessions, asked_again=retries)
+            sessions, retries = first.sessions + server.sessions, first.retries + server.retries
+            server = replace(first, sessions=sessions, retries=retries)
         servers[key] = server
     return Statistics(
         version=facts.get("Version", ""),
@@ -103,7 +103,7 @@ def _server(row: Mapping[str, str], admin: Mapping[str, str]) -> Server:
         queued=_number(row.get("qcur")),
         check=check,
         seconds_in_state=_number(row.get("lastchg")),
-        asked_again=_number(row.get("wretr")),
+        retries=_number(row.get("wretr")),
     )
 
 

@@ -97,11 +97,11 @@ def now_seconds() -> float:
 class Lock:
     """A held lock. `keep` renews it until the `stop` event."""
 
-    def __init__(self, store: Etcd, lease: str, token: Token, asked: float) -> None:
+    def __init__(self, store: Etcd, lease: str, token: Token, requested_at: float) -> None:
         self.token = token
         self._store = store
         self._lease = lease
-        self._until = asked + LEASE_SECONDS
+        self._until = requested_at + LEASE_SECONDS
         self._reason = ""
         self._expired = False
         self._expects_outage = False
@@ -161,9 +161,9 @@ def held(store: Etcd) -> Held | None:
     return parse(response)
 
 
-def parse(answer: Mapping[str, Any]) -> Held | None:
+def parse(response: Mapping[str, Any]) -> Held | None:
     """Parses etcd's response to a range over the lock's key."""
-    entries = answer.get("kvs") or []
+    entries = response.get("kvs") or []
     return Held(_holder(entries[0]), int(entries[0]["create_revision"])) if entries else None
 
 

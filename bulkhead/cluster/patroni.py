@@ -37,7 +37,7 @@ class PatroniMember:
     pending_restart: bool
 
     @property
-    def leads(self) -> bool:
+    def is_primary(self) -> bool:
         return self.role in LEADER_ROLES
 
     @property
@@ -52,7 +52,7 @@ class PatroniMember:
     @property
     def healthy(self) -> bool:
         """A standby must stream: otherwise it falls behind."""
-        return self.state == ("running" if self.leads else "streaming")
+        return self.state == ("running" if self.is_primary else "streaming")
 
 
 @dataclass(frozen=True)
@@ -64,11 +64,11 @@ class PostgresCluster:
     @property
     def leader(self) -> PatroniMember | None:
         """The running primary. Patroni may still list one that is down."""
-        return next((member for member in self.members if member.leads and member.running), None)
+        return next((member for member in self.members if member.is_primary and member.running), None)
 
     @property
     def replicas(self) -> tuple[PatroniMember, ...]:
-        return tuple(member for member in self.members if not member.leads)
+        return tuple(member for member in self.members if not member.is_primary)
 
     def why_ineligible(self, name: str) -> str:
         """Why this standby may lack commits or cannot be promoted; empty if it is eligible."""

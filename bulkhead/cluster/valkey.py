@@ -7,7 +7,7 @@ from typing import Any
 
 @dataclass(frozen=True)
 class CacheMember:
-    leads: bool
+    is_primary: bool
     follows: str  # address
     in_sync: bool  # it is the primary, or has its data
     memory_bytes: int
@@ -18,7 +18,7 @@ class CacheMember:
 
 def parse(data: Mapping[str, Any]) -> CacheMember:
     return CacheMember(
-        leads=bool(data["leads"]),
+        is_primary=bool(data["leads"]),
         follows=str(data["follows"]),
         in_sync=bool(data["in_sync"]),
         memory_bytes=int(data["memory_bytes"]),

@@ -201,7 +201,7 @@ def write(path: Path, values: dict[str, Any], *, vault: bool) -> None:
     SecretsFile(path, HEADER + dump(values), is_vault=vault).save()
 
 
-def make(path: Path, *, vault: bool) -> list[str]:
+def generate(path: Path, *, vault: bool) -> list[str]:
     """Adds the missing secrets of the inventory's environment to the file. Returns their names."""
     file = SecretsFile.at(path)
     full = present = file.values
@@ -264,7 +264,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if options.rotate:
             rotate(options.output)
         revoked = options.revoke and revoke(options.output)
-        generated = make(options.output, vault=options.vault)
+        generated = generate(options.output, vault=options.vault)
     except Error as error:
         print(f"secrets: {error}", file=sys.stderr)
         return error.exit_code

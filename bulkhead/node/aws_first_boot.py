@@ -27,8 +27,8 @@ HOST_KEY = Path("/etc/ssh/ssh_host_ed25519_key.pub")
 ROUTES = Path("/proc/net/route")
 DATA = Path("/srv/data")
 UNITS = Path("/etc/systemd/system")
-ANSWER_SECONDS = 5
-PATIENCE_SECONDS = 900  # the disk is attached after launch, and a new IAM role takes a minute
+RESPONSE_SECONDS = 5
+DEADLINE_SECONDS = 900  # the disk is attached after launch, and a new IAM role takes a minute
 POLL_SECONDS = 3
 
 
@@ -49,10 +49,10 @@ def device_of(disk: str) -> Path:
 def mount(disk: str, data: Mapping[str, str]) -> None:
     """Mounts the disk, and its directories where programs expect their data. Formats only an empty disk."""
     device = device_of(disk)
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + DEADLINE_SECONDS
     while not device.exists():
         if time.monotonic() > deadline:
-            raise SystemExit(f"the data disk {disk} was not attached within {PATIENCE_SECONDS} s")
+            raise SystemExit(f"the data disk {disk} was not attached within {DEADLINE_SECONDS} s")
         time.sleep(POLL_SECONDS)  # retry interval
     if not run("wipefs", "--noheadings", "--output", "TYPE", str(device)).strip():
         run("mkfs.ext4", "-q", "-L", "data", str(device))
@@ -99,7 +99,7 @@ def own(source: Path, user: str, home: str) -> None:
 
 def publish(environment: str, region: str) -> None:
     """Stores the host key under the host's own name. Nobody can change it afterwards."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + DEADLINE_SECONDS
     while True:
         try:
             token = metadata("api/token", token="")
@@ -142,7 +142,7 @@ def metadata(path: str, token: str) -> str:
     request = urllib.request.Request(
         f"{METADATA}/latest/{path}", headers=headers, method="GET" if token else "PUT"
     )
-    with urllib.request.urlopen(request, timeout=ANSWER_SECONDS) as response:
+    with urllib.request.urlopen(request, timeout=RESPONSE_SECONDS) as response:
         return str(response.read().decode())
 
 
@@ -151,7 +151,7 @@ def put(parameter: Mapping[str, Any], region: str, server: str, credentials: Map
     url = os.environ.get("AWS_ENDPOINT_URL", f"https://{server}")
     headers = signed(body, region, url.partition("://")[2], credentials, datetime.datetime.now(datetime.UTC))
     request = urllib.request.Request(f"{url}/", data=body, headers=headers)
-    with urllib.request.urlopen(request, timeout=ANSWER_SECONDS) as response:
+    with urllib.request.urlopen(request, timeout=RESPONSE_SECONDS) as response:
         response.read()
 
 

@@ -19,7 +19,7 @@ from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode, end_o
 TTL_SECONDS = 10
 RENEW_SECONDS = 1.0
 # An etcd election takes up to 3 s, and a member that is down costs another second.
-ANSWER_SECONDS = 1.0
+RESPONSE_SECONDS = 1.0
 UNAUTHENTICATED = 16  # gRPC's code: the member does not know the token, for example after its restart
 
 
@@ -53,7 +53,7 @@ class Members:
 
     def _signed_in(self) -> Gateway:
         if self._gateway is None:
-            gateway = Gateway(self._endpoints[0], self._ca_path, ANSWER_SECONDS)
+            gateway = Gateway(self._endpoints[0], self._ca_path, RESPONSE_SECONDS)
             gateway.sign_in(*self._login)
             self._gateway = gateway
         return self._gateway

@@ -63,5 +63,5 @@ def fetch(
     return response.body
 
 
-def ask(settings: Settings, port: int, path: str, body: str | None = None) -> Any:
+def fetch_json(settings: Settings, port: int, path: str, body: str | None = None) -> Any:
     return json.loads(fetch(settings, port, path, body))

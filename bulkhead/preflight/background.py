@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from bulkhead.config.description.application import Application
 from bulkhead.config.problem import Problem, listed
-from bulkhead.node.application.timetable import timetable
+from bulkhead.node.application.schedule import parse_schedule
 from bulkhead.preflight.cluster import Cluster
 
 
@@ -35,7 +35,7 @@ def _cron_expressions(cluster: Cluster, application: Application) -> Iterator[Pr
     for kind in ("schedules", "timers"):
         for name, entry in getattr(application, kind).items():
             try:
-                timetable(entry.cron, entry.every_seconds)
+                parse_schedule(entry.cron, entry.every_seconds)
             except ValueError as error:
                 yield Problem(
                     cluster.at(kind, name, "cron"),

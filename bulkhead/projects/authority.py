@@ -4,7 +4,7 @@ each other. The secrets file records the stage, and a stage ends only with a suc
 from collections.abc import Callable
 from pathlib import Path
 
-from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.connections import Connections, require_all
 from bulkhead.config import secrets
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
@@ -95,7 +95,7 @@ def _require_reloaded(inventory: Inventory) -> None:
         outcomes = connections.map_hosts(
             inventory.everyone.values(), lambda host: connections.run(host, command)
         )
-    results = answers_of(outcomes, doing="Checking the certificates")
+    results = require_all(outcomes, activity="Checking the certificates")
     if hosts := [host for host, result in results.items() if result.stdout]:
         raise FailedError(
             f"Services on {listed(hosts)} did not load the new certificates. See the warnings above."

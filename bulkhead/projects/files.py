@@ -99,7 +99,7 @@ def secrets_path() -> tuple[Path, bool]:
     return source / SECRETS, in_lab
 
 
-def make_secrets(file: str | None, *, rotate: bool = False, revoke: bool = False) -> int:
+def generate_secrets(file: str | None, *, rotate: bool = False, revoke: bool = False) -> int:
     """Generates missing secrets, and returns the exit code."""
     load()  # reports an unreadable inventory before prompting for a password
     path, in_lab = (Path(file), False) if file else secrets_path()

@@ -222,7 +222,7 @@ def _assigned(name: str, configured: Any, value: Any) -> Values:
         pairs = [(child, value.get(key)) for key, child in configured.items()]
     elif isinstance(configured, list) and isinstance(value, list):
         pairs = list(zip(configured, value, strict=False))
-    return {key: found for pair in pairs for key, found in _assigned("", *pair).items()}
+    return {key: match for pair in pairs for key, match in _assigned("", *pair).items()}
 
 
 def _save(path: Path, values: Values, environment: str, *, vault: bool) -> None:

@@ -9,8 +9,8 @@ from cryptography import x509
 
 from bulkhead.config.inventory import Host
 from bulkhead.config.problem import listed
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import Judge
 from bulkhead.status.units import duration
 
 HOST_WARNING = timedelta(days=180)
@@ -30,42 +30,42 @@ class Certificate:
     is_healthy: bool
 
 
-def certificates(judge: Judge) -> tuple[Certificate, ...]:
+def certificates(audit: Audit) -> tuple[Certificate, ...]:
     """Adds one finding for all hosts whose certificates have the same state and the same fix."""
     now = datetime.now(UTC)
     rows: list[Certificate] = []
     unreadable = []
-    for node in (node for node in judge.facts.nodes.values() if node.certificates):
+    for node in (node for node in audit.facts.nodes.values() if node.certificates):
         try:
-            rows += _of_host(judge.inventory.host(node.host), node.certificates, now)
+            rows += _of_host(audit.inventory.host(node.host), node.certificates, now)
         except ValueError:
             unreadable.append(node.host)
     for kind in (CA, HOST, OWN):
         due = [row for row in rows if row.kind == kind and not row.is_healthy]
-        _report(judge, [row for row in due if row.expires <= now.timestamp()], now)
-        _report(judge, [row for row in due if row.expires > now.timestamp()], now)
+        _report(audit, [row for row in due if row.expires <= now.timestamp()], now)
+        _report(audit, [row for row in due if row.expires > now.timestamp()], now)
     if unreadable:
         message = f"the certificates on {listed(unreadable)} cannot be read"
-        judge.report(Code.certificate_unreadable, unreadable, message, judge.converge("site"))
-    _report_old_ca(judge)
+        audit.report(Code.certificate_unreadable, unreadable, message, audit.converge("site"))
+    _report_old_ca(audit)
     return tuple(rows)
 
 
-def _report_old_ca(judge: Judge) -> None:
+def _report_old_ca(audit: Audit) -> None:
     """In the last stage of a replacement, only the hosts have the second CA."""
     hosts = [
         node.host
-        for node in judge.facts.nodes.values()
+        for node in audit.facts.nodes.values()
         if "ca.crt" in node.certificates
-        and node.certificates["ca.crt"].count(PEM_HEADER) > _authorities(judge.inventory.host(node.host))
+        and node.certificates["ca.crt"].count(PEM_HEADER) > _authorities(audit.inventory.host(node.host))
     ]
-    if judge.inventory.variables.get("pki_second_ca_certificate"):
+    if audit.inventory.variables.get("pki_second_ca_certificate"):
         message = "the replacement of the CA is unfinished, so the old CA is still trusted"
-        judge.report(Code.old_ca_trusted, judge.inventory.everyone, message, "bulkhead secrets.replace-ca")
+        audit.report(Code.old_ca_trusted, audit.inventory.everyone, message, "bulkhead secrets.replace-ca")
     elif hosts:
         message = f"a CA that is not in the inventory is trusted on {listed(hosts)}"
-        hint = f"check that you have the latest secrets file, then run: {judge.converge('site')}"
-        judge.report(Code.old_ca_trusted, hosts, message, hint)
+        hint = f"check that you have the latest secrets file, then run: {audit.converge('site')}"
+        audit.report(Code.old_ca_trusted, hosts, message, hint)
 
 
 def _authorities(host: Host) -> float:
@@ -122,12 +122,12 @@ def _row(host: Host, kind: str, certificate: x509.Certificate, needed_until: dat
     return Certificate(host.name, kind, subject, expiry.timestamp(), expiry > needed_until)
 
 
-def _report(judge: Judge, rows: list[Certificate], now: datetime) -> None:
+def _report(audit: Audit, rows: list[Certificate], now: datetime) -> None:
     if not rows:
         return
     first = min(rows, key=lambda row: row.expires)
     plural = first.kind != CA and len(rows) > 1
-    hint = judge.converge("site")
+    hint = audit.converge("site")
     name = f"the certificate{'s' if plural else ''} of {listed(row.host for row in rows)}"
     if first.kind == CA:
         name = f"the CA certificate ({first.subject})"
@@ -139,8 +139,8 @@ def _report(judge: Judge, rows: list[Certificate], now: datetime) -> None:
     hosts = [row.host for row in rows]
     if first.expires <= now.timestamp():
         code = Code.ca_expired if first.kind == CA else Code.certificate_expired
-        judge.report(code, hosts, f"{name} expired on {date}: new TLS connections fail", hint)
+        audit.report(code, hosts, f"{name} expired on {date}: new TLS connections fail", hint)
     else:
         code = Code.ca_expiring if first.kind == CA else Code.certificate_expiring
         message = f"{name} expire{'' if plural else 's'} in {duration(seconds)}, on {date}"
-        judge.report(code, hosts, message, hint)
+        audit.report(code, hosts, message, hint)

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from bulkhead.cluster import disks
 from bulkhead.config.problem import listed
 from bulkhead.node.postgres_backup.timelines import SEGMENT_BYTES
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.judge import Judge
 from bulkhead.status.tiers.databases.members import leader_of
 from bulkhead.status.units import byte_count, duration
 
@@ -26,22 +26,22 @@ class Row(disks.Disk):
     host: str = ""
 
 
-def file_systems(judge: Judge) -> tuple[Row, ...]:
+def file_systems(audit: Audit) -> tuple[Row, ...]:
     rows = []
     shared: set[str] = set()
-    for node in judge.facts.nodes.values():
+    for node in audit.facts.nodes.values():
         for disk in node.disks:
             rows.append(Row(**vars(disk), host=node.host))
-            is_shared = disk.path.startswith(disks.VOLUMES) or (judge.in_lab and disk.path == "/")
+            is_shared = disk.path.startswith(disks.VOLUMES) or (audit.in_lab and disk.path == "/")
             if is_shared and disk.path in shared:
                 continue  # one finding for all hosts
             shared.add(disk.path)
-            limit = LAB_PERCENT if judge.in_lab and is_shared else FULL_PERCENT
-            _check_usage(judge, node, disk, limit)
+            limit = LAB_PERCENT if audit.in_lab and is_shared else FULL_PERCENT
+            _check_usage(audit, node, disk, limit)
     return tuple(rows)
 
 
-def _check_usage(judge: Judge, node: HostFacts, disk: disks.Disk, limit: int) -> None:
+def _check_usage(audit: Audit, node: HostFacts, disk: disks.Disk, limit: int) -> None:
     room = disk.free_bytes - disk.reserve_bytes
     is_near_reserve = disk.reserve_bytes and room < min(
         _RESERVE_WARNING_SHARE * disk.size_bytes, _RESERVE_WARNING_BYTES
@@ -59,7 +59,7 @@ def _check_usage(judge: Judge, node: HostFacts, disk: disks.Disk, limit: int) ->
         code = Code.disk_space_low
         state = f"is {disk.used_percent:.0f} % full, {byte_count(disk.free_bytes)} free"
         command = f"sudo du -xhd2 {disk.path} | sort -h | tail"
-    if disk.free_bytes < LEAST_BYTES and "the database" in disk.holds and node.host == leader_of(judge):
+    if disk.free_bytes < LEAST_BYTES and "the database" in disk.holds and node.host == leader_of(audit):
         code = Code.postgres_disk_full
     message = f"{node.host}: {disk.path} {state}{forecast}. "
     if is_near_reserve:
@@ -70,4 +70,4 @@ def _check_usage(judge: Judge, node: HostFacts, disk: disks.Disk, limit: int) ->
     message += f"It holds {listed(contents)}"
     if "the database" in disk.holds and node.backups and node.backups.wal.queued_bytes > SEGMENT_BYTES:
         message += f", with {byte_count(node.backups.wal.queued_bytes)} of WAL queued for the archive"
-    judge.report(code, node.host, message, judge.on(node.host, command))
+    audit.report(code, node.host, message, audit.on(node.host, command))

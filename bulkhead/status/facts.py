@@ -24,7 +24,7 @@ from bulkhead.config.tiers import TIERS, tiers_of
 from bulkhead.errors import CommandError, Error, LateError, SettingsError, TimedOutError, UnreachableError
 from bulkhead.status import outside
 from bulkhead.status.host_facts import Facts, HostFacts
-from bulkhead.status.outside import Answer
+from bulkhead.status.outside import AddressCheck
 from bulkhead.status.tier import Request, Response
 from bulkhead.status.tiers.catalog import CATALOG
 from bulkhead.status.tiers.load_balancers import dns
@@ -32,7 +32,7 @@ from bulkhead.status.tiers.load_balancers import dns
 HOSTS_TIMEOUT_SECONDS = 3.5
 # The longer timeout: for a host that is connected but busy, and for all hosts if many are slow, because this
 # machine is then the bottleneck. A slow result is better than a wrong one.
-PATIENCE_SECONDS = 10.0
+MAX_WAIT_SECONDS = 10.0
 # The probe's share of that time, excluding its startup and the network.
 PATIENT_PROBE_SECONDS = 8.0
 # On a host under load, where the login and the probe's start take seconds too.
@@ -78,14 +78,14 @@ def gather(inventory: Inventory, connections: Connections) -> Facts:
     with ThreadPoolExecutor(APPLICATIONS_AT_ONCE) as pool:
         other_requests = pool.map(lambda own: _PublicRequests(own).wait(HOSTS_TIMEOUT_SECONDS), additional)
         nodes, *other_nodes = _probe_applications(inventory, additional, connections)
-    answers = requests.wait(HOSTS_TIMEOUT_SECONDS).answers()
+    responses = requests.wait(HOSTS_TIMEOUT_SECONDS).responses()
     targets = query.result(started + HOSTS_TIMEOUT_SECONDS - time.monotonic())
-    failing = [name for name, answer in answers.items() if not answer.good]
+    failing = [name for name, response in responses.items() if not response.good]
     in_dns = dns.still_published(inventory, nodes, failing)
     seconds = time.monotonic() - started
-    facts = Facts(seconds=seconds, nodes=nodes, answers=answers, in_dns=in_dns, targets=targets)
+    facts = Facts(seconds=seconds, nodes=nodes, responses=responses, in_dns=in_dns, targets=targets)
     by_name = {
-        own.application_name: replace(facts, nodes=own_nodes, answers=own_requests.answers())
+        own.application_name: replace(facts, nodes=own_nodes, responses=own_requests.responses())
         for own, own_nodes, own_requests in zip(additional, other_nodes, other_requests, strict=True)
     }
     return replace(facts, additional=by_name)
@@ -97,7 +97,7 @@ class _PublicRequests:
     def __init__(self, inventory: Inventory) -> None:
         self._started = time.monotonic()
         self._names = [address.name for address in inventory.public]
-        self._responses: dict[str, Answer] = {}
+        self._responses: dict[str, AddressCheck] = {}
         self._threads = [
             threading.Thread(target=_request_into, args=(self._responses, inventory, address), daemon=True)
             for address in inventory.public
@@ -111,8 +111,8 @@ class _PublicRequests:
             thread.join(max(0.0, self._started + seconds - time.monotonic()))
         return self
 
-    def answers(self) -> dict[str, Answer]:
-        timeout = Answer(None, round((time.monotonic() - self._started) * 1000), "timed out")
+    def responses(self) -> dict[str, AddressCheck]:
+        timeout = AddressCheck(None, round((time.monotonic() - self._started) * 1000), "timed out")
         return {name: self._responses.get(name, timeout) for name in self._names}
 
 
@@ -138,7 +138,7 @@ def _probe_applications(
         hosts,
         probe,
         timeout_seconds=HOSTS_TIMEOUT_SECONDS,
-        patience_seconds=PATIENCE_SECONDS,
+        max_wait_seconds=MAX_WAIT_SECONDS,
         connected_seconds=seconds,
     )
     nodes = _nodes_of(hosts, outcomes)
@@ -183,10 +183,10 @@ def probe_hosts(
     outcomes = connections.map_hosts(
         hosts,
         lambda host: _probe(
-            connections, [_prepared(inventory, host, extra_parts, only)], options, PATIENCE_SECONDS
+            connections, [_prepared(inventory, host, extra_parts, only)], options, MAX_WAIT_SECONDS
         ),
-        timeout_seconds=PATIENCE_SECONDS if patient else HOSTS_TIMEOUT_SECONDS,
-        patience_seconds=PATIENCE_SECONDS,
+        timeout_seconds=MAX_WAIT_SECONDS if patient else HOSTS_TIMEOUT_SECONDS,
+        max_wait_seconds=MAX_WAIT_SECONDS,
     )
     return _nodes_of(hosts, outcomes)
 
@@ -292,8 +292,8 @@ def parse_node(name: str, raw: Mapping[str, Any], suffix: str = "") -> HostFacts
     return HostFacts(host=name, unknown=response.errors, late=dict(raw.get("late", {})), **fields)
 
 
-def _request_into(responses: dict[str, Answer], inventory: Inventory, address: VirtualAddress) -> None:
+def _request_into(responses: dict[str, AddressCheck], inventory: Inventory, address: VirtualAddress) -> None:
     # Stored first, because a slow page is not a failure.
-    responses[address.name] = check = outside.ask(inventory, address)
+    responses[address.name] = check = outside.check_address(inventory, address)
     if check.good:
         responses[address.name] = outside.failing_page(inventory, address, check) or check

@@ -22,8 +22,8 @@ from bulkhead.cluster import (
 )
 from bulkhead.config.fence import Fence, FencedHost
 from bulkhead.node.filers.state import FilerState
-from bulkhead.node.load_balancers.cloud_addresses import Seen
-from bulkhead.status.outside import Answer
+from bulkhead.node.load_balancers.cloud_addresses import AddressState
+from bulkhead.status.outside import AddressCheck
 
 NOT_INSTALLED = "not installed"  # the state of a unit in probes/node.py
 
@@ -39,7 +39,7 @@ class EtcdMember:
 @dataclass(frozen=True)
 class Etcd:
     healthy: bool
-    leads: bool
+    is_leader: bool
     reason: str
     members: tuple[EtcdMember, ...] | None = None  # as this member knows them, including those that are down
 
@@ -106,7 +106,9 @@ class Release:
     queues: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # the same for queues
     beat: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # and for the scheduler
     drained: Mapping[str, str] | None = None  # by whom and when, if background work was stopped
-    said: Mapping[str, str] = field(default_factory=dict)  # unit -> its last status message to systemd
+    status_texts: Mapping[str, str] = field(
+        default_factory=dict
+    )  # unit -> its last status message to systemd
     processes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # for long-running commands
     singles: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # for singleton processes
     timers: Mapping[str, TimerState] = field(default_factory=dict)
@@ -168,7 +170,7 @@ class HostFacts:
     volume_backups: Mapping[str, volume_backups.Volume] | None = None  # by id, of those that it backs up
     refused: Mapping[str, str] = field(default_factory=dict)  # logins of the application, and the reason
     busy: Mapping[str, busy.Busy] = field(default_factory=dict)  # pools with queued requests
-    cloud: Mapping[str, Seen] = field(default_factory=dict)  # by the address's name
+    cloud: Mapping[str, AddressState] = field(default_factory=dict)  # by the address's name
     certificates: Mapping[str, str] = field(default_factory=dict)  # PEM text by file name
     version: str | None = None  # the digest of its installed programs
     fence: Fence | None = None  # its record of fenced hosts
@@ -202,7 +204,7 @@ class HostFacts:
 class Facts:
     seconds: float
     nodes: Mapping[str, HostFacts]
-    answers: Mapping[str, Answer]  # by the address's name
+    responses: Mapping[str, AddressCheck]  # by the address's name
     targets: cloud_targets.Targets | None = None  # of a cloud's load balancer
     in_dns: frozenset[str] = frozenset()  # failing load balancers that clients may still resolve to
     additional: Mapping[str, Facts] = field(default_factory=dict)  # as each additional application sees them

@@ -7,9 +7,9 @@ from rich.console import RenderableType
 
 from bulkhead.config.problem import listed
 from bulkhead.node.application.memory_use import ALL, HISTORY_DAYS
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import MemoryUse
-from bulkhead.status.judge import Judge
 from bulkhead.status.tier import Fields
 from bulkhead.status.widgets import BAD, columns, number, styled
 
@@ -50,19 +50,19 @@ def _parent(name: str) -> str | None:
     return name.partition("-")[0] if "-" in name else ALL
 
 
-def check(judge: Judge) -> tuple[MemoryUse, ...]:
-    rows = tuple(row for node in judge.facts.nodes.values() for row in node.memory)
+def check(audit: Audit) -> tuple[MemoryUse, ...]:
+    rows = tuple(row for node in audit.facts.nodes.values() for row in node.memory)
     killed = [row for row in rows if row.last_kill and time.time() - row.last_kill < _RECENT_SECONDS]
     parents = {(row.host, _parent(row.name)) for row in killed}
     if killed := [row for row in killed if (row.host, row.name) not in parents and row.name != ALL]:
         hosts, names = _hosts_and_names(killed)
         message = f"out of memory: processes of {names} were killed on {listed(hosts)} in the last 24 h"
-        hint = judge.on(hosts[0], "sudo journalctl --dmesg --grep oom")
-        judge.report(Code.memory_oom_kills, hosts, message, hint)
-    if outside := [row for row in rows if row.outside_ceiling and not judge.facts.nodes[row.host].outdated]:
+        hint = audit.on(hosts[0], "sudo journalctl --dmesg --grep oom")
+        audit.report(Code.memory_oom_kills, hosts, message, hint)
+    if outside := [row for row in rows if row.outside_ceiling and not audit.facts.nodes[row.host].outdated]:
         hosts, names = _hosts_and_names(outside)
         message = f"the old memory limits of {names} apply on {listed(hosts)} until a new release or a reboot"
-        judge.report(Code.memory_ceiling_pending, hosts, message, judge.command_line("deploy"))
+        audit.report(Code.memory_ceiling_pending, hosts, message, audit.command_line("deploy"))
     return rows
 
 

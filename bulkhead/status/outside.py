@@ -14,12 +14,12 @@ from bulkhead.errors import SettingsError
 from bulkhead.node import http_client
 from bulkhead.node.application import health
 
-ANSWER_TIMEOUT_SECONDS = 3.0
+RESPONSE_TIMEOUT_SECONDS = 3.0
 _REDIRECTS = 3
 
 
 @dataclass(frozen=True)
-class Answer:
+class AddressCheck:
     """The response of a public address to a request from this machine."""
 
     code: int | None
@@ -34,12 +34,12 @@ class Answer:
         return self.code is not None and health.is_good(self.code, stated=self.stated)
 
 
-def ask(inventory: Inventory, address: VirtualAddress) -> Answer:
+def check_address(inventory: Inventory, address: VirtualAddress) -> AddressCheck:
     """Requests the readiness path through a virtual IP, or `/` if the application has none."""
     return _get(inventory, address, ready_path(inventory), stated=has_ready_path(inventory))
 
 
-def failing_page(inventory: Inventory, address: VirtualAddress, check: Answer) -> Answer | None:
+def failing_page(inventory: Inventory, address: VirtualAddress, check: AddressCheck) -> AddressCheck | None:
     """The server error of a page that visitors load, although the health check has passed."""
     path = _first_page(inventory)
     page = check if path == check.path else _get(inventory, address, path, stated=False)
@@ -62,7 +62,7 @@ def _first_page(inventory: Inventory) -> str:
     return health.ANY_PAGE
 
 
-def _get(inventory: Inventory, address: VirtualAddress, path: str, *, stated: bool) -> Answer:
+def _get(inventory: Inventory, address: VirtualAddress, path: str, *, stated: bool) -> AddressCheck:
     name = public_name(inventory, address.address)
     host = health.host_header(name)
     started = time.monotonic()
@@ -78,7 +78,7 @@ def _get(inventory: Inventory, address: VirtualAddress, path: str, *, stated: bo
         problem = health.problem(response.status, path, host, stated=stated, location=location)
     except OSError as error:
         code, problem, location = None, _describe_error(error), None
-    return Answer(code, round((time.monotonic() - started) * 1000), problem, stated, path, location)
+    return AddressCheck(code, round((time.monotonic() - started) * 1000), problem, stated, path, location)
 
 
 def operator_headers(inventory: Inventory) -> dict[str, str]:
@@ -154,7 +154,7 @@ class Connection(http_client.Connection):
         context: ssl.SSLContext,
         *,
         port: int = 443,
-        timeout_seconds: float = ANSWER_TIMEOUT_SECONDS,
+        timeout_seconds: float = RESPONSE_TIMEOUT_SECONDS,
     ) -> None:
         super().__init__(address, port, seconds=timeout_seconds, tls=context, name=name)
 

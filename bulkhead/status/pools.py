@@ -5,10 +5,10 @@ from dataclasses import dataclass
 
 from bulkhead.cluster import haproxy
 from bulkhead.config.problem import listed
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import Judge
 
-Seen = Mapping[str, haproxy.Statistics]  # by load balancer
+BalancerStatistics = Mapping[str, haproxy.Statistics]  # by load balancer
 # A busy server misses a single check now and then. It stays in the pool, and keeps its connections.
 IN_SERVICE = frozenset({"up", "going down"})
 
@@ -28,31 +28,31 @@ class Pool:
     servers: tuple[Server, ...]
 
 
-def pools(judge: Judge) -> tuple[Pool, ...]:
+def pools(audit: Audit) -> tuple[Pool, ...]:
     by_balancer = {
-        node.host: node.haproxy for node in judge.nodes("load_balancers") if node.haproxy is not None
+        node.host: node.haproxy for node in audit.nodes("load_balancers") if node.haproxy is not None
     }
     if not by_balancer:
         return ()
     rows = []
     # Before the first release every server is down: the missing release is the finding.
-    servers = judge.reached("app_servers")
+    servers = audit.reached("app_servers")
     no_release = bool(servers) and all(node.release and node.release.current is None for node in servers)
-    for name in judge.pools:
-        rows.append(pool_of(judge, name, f"pool_{name}", "app_servers", by_balancer))
+    for name in audit.pools:
+        rows.append(pool_of(audit, name, f"pool_{name}", "app_servers", by_balancer))
     if not no_release:
-        _check_pools(judge, rows, by_balancer)
-        _check_servers(judge, rows)
-    for backend, check in judge.back_ends.items():
+        _check_pools(audit, rows, by_balancer)
+        _check_servers(audit, rows)
+    for backend, check in audit.back_ends.items():
         if any(statistics.backend(backend) for statistics in by_balancer.values()):
-            rows.append(check(judge, by_balancer))
+            rows.append(check(audit, by_balancer))
     return tuple(row for row in rows if row.servers or row.name != "cache")  # an application may have none
 
 
-def pool_of(judge: Judge, name: str, backend: str, group: str, by_balancer: Seen) -> Pool:
+def pool_of(audit: Audit, name: str, backend: str, group: str, by_balancer: BalancerStatistics) -> Pool:
     backends = {lb: statistics.backend(backend) for lb, statistics in by_balancer.items()}
     servers = []
-    for host in judge.inventory.hosts(group):
+    for host in audit.inventory.hosts(group):
         entries = {lb: members.get(host.name) for lb, members in backends.items()}
         states = {lb: server.state if server else "missing" for lb, server in entries.items()}
         sessions = sum(server.sessions for server in entries.values() if server)
@@ -60,11 +60,11 @@ def pool_of(judge: Judge, name: str, backend: str, group: str, by_balancer: Seen
     return Pool(name, backend, tuple(servers))
 
 
-def _check_pools(judge: Judge, pools: list[Pool], by_balancer: Seen) -> None:
+def _check_pools(audit: Audit, pools: list[Pool], by_balancer: BalancerStatistics) -> None:
     """Adds one finding for all pools that lack the same number of servers on the same load balancers."""
     groups: dict[tuple[int, int, tuple[str, ...]], list[Pool]] = {}
     for pool in pools:
-        minimum = int(judge.pools[pool.name].get("min_healthy", 1))
+        minimum = int(audit.pools[pool.name].get("min_healthy", 1))
         serving = {
             lb: sum(server.serving for server in statistics.backend(pool.backend).values())
             for lb, statistics in by_balancer.items()
@@ -76,24 +76,24 @@ def _check_pools(judge: Judge, pools: list[Pool], by_balancer: Seen) -> None:
         subject = f"{_label(affected)} {'has' if len(affected) == 1 else 'have'}"
         where = "" if len(balancers) == len(by_balancer) else f" on {listed(balancers)}"
         names = [pool.name for pool in affected]
-        hint = _recovery_hint(judge, affected[0], balancers[0])
+        hint = _recovery_hint(audit, affected[0], balancers[0])
         if count:
             message = f"{subject} {count} healthy server{'s' if count > 1 else ''}{where}, minimum {minimum}"
-            judge.report(Code.pool_degraded, names, message, hint)
+            audit.report(Code.pool_degraded, names, message, hint)
         else:
-            judge.report(Code.pool_down, names, f"{subject} no healthy server{where}: users get errors", hint)
+            audit.report(Code.pool_down, names, f"{subject} no healthy server{where}: users get errors", hint)
 
 
 def _label(pools: list[Pool]) -> str:
     return f"pool{'s' if len(pools) > 1 else ''} {listed(pool.name for pool in pools)}"
 
 
-def _check_servers(judge: Judge, pools: list[Pool]) -> None:
+def _check_servers(audit: Audit, pools: list[Pool]) -> None:
     """Adds one finding for a server in the same state in several pools."""
     groups: dict[tuple[str, str], list[tuple[Pool, Server]]] = {}
     for pool in pools:
         for server in pool.servers:
-            unreachable = judge.facts.nodes[server.name].unreachable is not None
+            unreachable = audit.facts.nodes[server.name].unreachable is not None
             if not (server.is_healthy or unreachable):
                 groups.setdefault((server.name, states_of(server)), []).append((pool, server))
     for (name, states_by_balancer), affected in groups.items():
@@ -107,30 +107,30 @@ def _check_servers(judge: Judge, pools: list[Pool]) -> None:
             code = Code.server_not_configured if state == "missing" else Code.server_down
             code = Code.server_drained if _is_drained(state) else code
             message = f"{name} is {state} in {where}"
-        judge.report(code, name, message, _hint(judge, affected[0][1], [pool.name for pool, _ in affected]))
+        audit.report(code, name, message, _hint(audit, affected[0][1], [pool.name for pool, _ in affected]))
 
 
-def _recovery_hint(judge: Judge, pool: Pool, lb: str) -> str:
+def _recovery_hint(audit: Audit, pool: Pool, lb: str) -> str:
     """The command that restores the first server that this load balancer does not use."""
     server = next((candidate for candidate in pool.servers if candidate.states[lb] not in IN_SERVICE), None)
     if server is None:
-        return judge.journal(lb, "haproxy")
-    node = judge.facts.nodes[server.name]
-    if judge.busy(node):
-        return judge.on(server.name, "uptime")
+        return audit.journal(lb, "haproxy")
+    node = audit.facts.nodes[server.name]
+    if audit.busy(node):
+        return audit.on(server.name, "uptime")
     if node.unreachable is not None:
-        return judge.bring_back(server.name)
-    return _hint(judge, server, [pool.name])
+        return audit.bring_back(server.name)
+    return _hint(audit, server, [pool.name])
 
 
-def _hint(judge: Judge, server: Server, pools: list[str]) -> str:
+def _hint(audit: Audit, server: Server, pools: list[str]) -> str:
     only = pools[0] if len(pools) == 1 else None
     if any(map(_is_drained, server.states.values())):
-        return judge.command_line("undrain", server.name, *(("--pool", only) if only else ()))
+        return audit.command_line("undrain", server.name, *(("--pool", only) if only else ()))
     missing = [lb for lb, state in server.states.items() if state == "missing"]
     if missing:
-        return judge.converge("load_balancers", missing[0])
-    return judge.journal(server.name, f"'{judge.application}-{(only or '*').rpartition('.')[2]}@*'")
+        return audit.converge("load_balancers", missing[0])
+    return audit.journal(server.name, f"'{audit.application}-{(only or '*').rpartition('.')[2]}@*'")
 
 
 def _is_drained(state: str) -> bool:

@@ -16,9 +16,9 @@ from bulkhead.cluster.connections import Connections, cluster
 from bulkhead.config.inventory import Inventory, Select
 from bulkhead.errors import RefusedError
 from bulkhead.status import hosts, logins, membership
+from bulkhead.status.audit import Audit, Finding
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
-from bulkhead.status.judge import Finding, Judge
 from bulkhead.status.render import closing, verdict
 from bulkhead.status.report import as_json, exit_code_of
 from bulkhead.status.tiers.brokers import members, queues
@@ -52,21 +52,21 @@ class View:
 
 
 def view(inventory: Inventory, facts: Facts) -> View:
-    judge = Judge(inventory, facts)
-    hosts.unreachable(judge)
-    logins.logins(judge)
-    membership.membership(judge, GROUPS)
-    rows = members.brokers(judge)
-    cluster = members.seen(judge)
-    queue_rows = queues.queues(judge)
-    workers.workers(judge)
-    hosts.failed_units(judge)
+    audit = Audit(inventory, facts)
+    hosts.unreachable(audit)
+    logins.logins(audit)
+    membership.membership(audit, GROUPS)
+    rows = members.brokers(audit)
+    cluster = members.seen(audit)
+    queue_rows = queues.queues(audit)
+    workers.workers(audit)
+    hosts.failed_units(audit)
     return View(
         environment=inventory.environment_name,
         reported_by=cluster.asked if cluster else None,
         brokers=rows,
         queues=queue_rows,
-        findings=judge.worst_first,
+        findings=audit.worst_first,
         seconds=round(facts.seconds, 2),
     )
 
@@ -80,7 +80,7 @@ def see(inventory: Inventory, connections: Connections) -> View:
         )
     started = time.monotonic()
     nodes = probe_hosts(inventory, connections, list(targets.values()))
-    return view(inventory, Facts(seconds=time.monotonic() - started, nodes=nodes, answers={}))
+    return view(inventory, Facts(seconds=time.monotonic() - started, nodes=nodes, responses={}))
 
 
 def run(*, as_json: bool = False, select: Select | None = None) -> int:

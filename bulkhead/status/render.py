@@ -7,8 +7,8 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
+from bulkhead.status.audit import Finding
 from bulkhead.status.codes import NOTICE, Code
-from bulkhead.status.judge import Finding
 from bulkhead.status.report import View
 from bulkhead.status.tiers.catalog import CATALOG
 from bulkhead.status.widgets import (

@@ -13,8 +13,8 @@ from bulkhead.status import (
     pools,
     volume_backups,
 )
+from bulkhead.status.audit import Finding
 from bulkhead.status.host_facts import Blocker, MemoryUse, PendingCleanup, Updates
-from bulkhead.status.judge import Finding
 from bulkhead.status.tiers.app_servers.traffic import PoolTraffic
 from bulkhead.status.tiers.brokers import members as brokers
 from bulkhead.status.tiers.brokers import queues

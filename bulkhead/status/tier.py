@@ -1,4 +1,4 @@
-"""The interface between `bulkhead status` and a tier: what to read, how to parse it, judge it and show it."""
+"""The interface between `bulkhead status` and a tier: what to read, how to parse it, check it and show it."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -9,8 +9,8 @@ lazy from rich.console import RenderableType
 
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.node.probing import Settings
-from bulkhead.status.judge import Judge
-lazy from bulkhead.status.pools import Pool, Seen
+from bulkhead.status.audit import Audit
+lazy from bulkhead.status.pools import BalancerStatistics, Pool
 lazy from bulkhead.status.report import View
 
 Part = Callable[[Settings], object]  # a function of bulkhead/node, which the probe calls on the host
@@ -60,7 +60,7 @@ class TierStatus:
     login: Part | None = None  # runs on the hosts of the application
     request: Callable[[Request], None] = lambda _: None  # adds to it; called for every host
     parse: Callable[[Response], Fields] = lambda _: {}  # returns fields of HostFacts
-    check: Callable[[Judge], Fields] = lambda _: {}  # reports findings, and returns fields of View
+    check: Callable[[Audit], Fields] = lambda _: {}  # reports findings, and returns fields of View
     sections: Callable[[View], list[Section]] = lambda _: []
     # By the name of a back end in HAProxy: checks that it routes to the right hosts.
-    back_ends: Mapping[str, Callable[[Judge, Seen], Pool]] = field(default_factory=dict)
+    back_ends: Mapping[str, Callable[[Audit, BalancerStatistics], Pool]] = field(default_factory=dict)

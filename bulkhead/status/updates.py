@@ -3,38 +3,38 @@
 from collections.abc import Mapping
 
 from bulkhead.config.problem import listed
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Updates
-from bulkhead.status.judge import Judge
 
 # Debian signs the security archive's index for a week, and hosts refresh it daily (role base).
 STALE_DAYS = 7
 
 
-def updates(judge: Judge) -> Mapping[str, Updates]:
+def updates(audit: Audit) -> Mapping[str, Updates]:
     """The reports by host. Adds one notice for all hosts with the same cause."""
-    reports = {name: node.updates for name, node in judge.facts.nodes.items() if node.updates}
+    reports = {name: node.updates for name, node in audit.facts.nodes.items() if node.updates}
     if hosts := [name for name, report in reports.items() if report.security]:
         packages = sorted({package for name in hosts for package in reports[name].security or ()})
         message = f"security updates are pending on {listed(hosts)}: {listed(packages)}"
-        judge.report(Code.security_updates_pending, hosts, message, _patch(hosts))
+        audit.report(Code.security_updates_pending, hosts, message, _patch(hosts))
     if hosts := [name for name, report in reports.items() if report.reboot_reasons]:
         reasons = dict.fromkeys(reason for name in hosts for reason in reports[name].reboot_reasons)
         message = f"a reboot is pending on {listed(hosts)}: {'; '.join(reasons)}"
-        judge.report(Code.reboot_pending, hosts, message, _patch(hosts))
+        audit.report(Code.reboot_pending, hosts, message, _patch(hosts))
     if hosts := [name for name, report in reports.items() if _is_stale(report)]:
         message = (
             f"apt's list of security updates is missing or older than {STALE_DAYS} d on {listed(hosts)}, "
             "so more may be pending"
         )
-        judge.report(Code.package_lists_stale, hosts, message, _patch(hosts))
+        audit.report(Code.package_lists_stale, hosts, message, _patch(hosts))
     if hosts := [name for name, report in reports.items() if report.error]:
         message = f"pending updates are unknown on {listed(hosts)}: {reports[hosts[0]].error}"
-        hint = judge.on(hosts[0], "sudo apt-get --simulate upgrade")
-        judge.report(Code.update_check_failed, hosts, message, hint)
+        hint = audit.on(hosts[0], "sudo apt-get --simulate upgrade")
+        audit.report(Code.update_check_failed, hosts, message, hint)
     if hosts := [name for name, report in reports.items() if report.security is None and not report.error]:
         message = f"apt is still checking for updates on {listed(hosts)}"
-        judge.report(Code.update_check_running, hosts, message, "bulkhead status")
+        audit.report(Code.update_check_running, hosts, message, "bulkhead status")
     return reports
 
 

@@ -15,8 +15,8 @@ from bulkhead.status import (
     operations,
     upgrade,
 )
+from bulkhead.status.audit import Audit, Finding
 from bulkhead.status.host_facts import Facts
-from bulkhead.status.judge import Finding, Judge
 from bulkhead.status.report import View
 from bulkhead.status.tiers.catalog import CATALOG, INTERNAL
 from bulkhead.status.tiers.databases import fencing
@@ -57,31 +57,31 @@ def _named(findings: Mapping[str, tuple[Finding, ...]]) -> tuple[Finding, ...]:
 
 
 def _view(inventory: Inventory, facts: Facts) -> View:
-    judge = Judge(inventory, facts, back_ends=INTERNAL)
+    audit = Audit(inventory, facts, back_ends=INTERNAL)
     # First, because an expired certificate or a rejected login causes many later findings.
-    expiry = certificates.certificates(judge)
-    public_certificates = acme.public_certificates(judge)
-    logins.logins(judge)
-    membership.membership(judge)
-    hosts.missed_deploys(judge)
+    expiry = certificates.certificates(audit)
+    public_certificates = acme.public_certificates(audit)
+    logins.logins(audit)
+    membership.membership(audit)
+    hosts.missed_deploys(audit)
     # Findings keep this order, after those that affect clients.
     sections: dict[str, Any] = {
-        "unreachable": hosts.unreachable(judge),
-        "fenced": fencing.fenced(judge),
-        "outdated": upgrade.outdated(judge),
-        "operation": operations.operation(judge),
-        "disks": disks.file_systems(judge),
+        "unreachable": hosts.unreachable(audit),
+        "fenced": fencing.fenced(audit),
+        "outdated": upgrade.outdated(audit),
+        "operation": operations.operation(audit),
+        "disks": disks.file_systems(audit),
     }
     for tier in CATALOG:
-        sections |= tier.check(judge)
+        sections |= tier.check(audit)
     return View(
         environment=inventory.environment_name,
         sources=inventory.sources,
         host_count=len(facts.nodes),
         certificates=expiry,
         public_certificates=public_certificates,
-        findings=judge.worst_first,
-        notices=tuple(judge.notices),
+        findings=audit.worst_first,
+        notices=tuple(audit.notices),
         seconds=round(facts.seconds, 2),
         **sections,
     )

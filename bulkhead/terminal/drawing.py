@@ -26,20 +26,20 @@ text { font: 12px system-ui, -apple-system, "Segoe UI", Roboto, "DejaVu Sans", s
 """.strip()
 
 
-def scale(started: float, ended: float) -> Callable[[float], float]:
+def scale(started: float, finished: float) -> Callable[[float], float]:
     def across(at: float) -> float:
-        share = (min(max(at, started), ended) - started) / (ended - started)
+        share = (min(max(at, started), finished) - started) / (finished - started)
         return round(LEFT + share * (END - LEFT), 1)
 
     return across
 
 
 def axis(
-    started: float, ended: float, across: Callable[[float], float], top: float, bottom: float
+    started: float, finished: float, across: Callable[[float], float], top: float, bottom: float
 ) -> Iterator[str]:
     """The time axis: vertical grid lines, with labels at the bottom."""
-    step = round_step((ended - started) / TICKS, STEPS)
-    for number in range(math.floor((ended - started) / step) + 1):
+    step = round_step((finished - started) / TICKS, STEPS)
+    for number in range(math.floor((finished - started) / step) + 1):
         x = across(started + number * step)
         yield f'<path class="grid" d="M{x} {top:g}V{bottom - 14}"/>'
         yield text(x, bottom, clock(number * step), "faint middle")

@@ -81,16 +81,16 @@ class View:
         if live is not None:
             live.stop()
 
-    def step(self, number: int, total: int, where: str, what: str) -> None:
+    def step(self, number: int, total: int, where: str, description: str) -> None:
         """Starts the next step."""
         with self._lock:
             line = (
-                f"[{number}/{total}] {self._clock()}  {where}: {what}"
+                f"[{number}/{total}] {self._clock()}  {where}: {description}"
                 if where
-                else (f"[{number}/{total}] {self._clock()}  {what}")
+                else (f"[{number}/{total}] {self._clock()}  {description}")
             )
             self._step = line
-            self._emit(line, "step", step=number, steps=total, where=where, what=what)
+            self._emit(line, "step", step=number, steps=total, where=where, what=description)
 
     def node(
         self, host: str, release: str | None = None, state: str | None = None, sessions: int | None = None

@@ -26,14 +26,14 @@ class Steps:
     def elapsed_seconds(self) -> float:
         return time.monotonic() - self._started
 
-    def step(self, what: str, *, host: str = "") -> None:
+    def step(self, description: str, *, host: str = "") -> None:
         """Starts the next step."""
         self._done += 1
-        self._line(f"[{self._done}/{self._total}]", what, host)
+        self._line(f"[{self._done}/{self._total}]", description, host)
 
-    def note(self, what: str, *, host: str = "") -> None:
+    def note(self, description: str, *, host: str = "") -> None:
         """Adds a line to the current step."""
-        self._line("", what, host)
+        self._line("", description, host)
 
     def _line(self, number: str, text: str, host: str) -> None:
         width = 2 * len(str(self._total)) + 3

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from bulkhead.config.description.background import copies
-from bulkhead.node.application.timetable import timetable
+from bulkhead.node.application.schedule import parse_schedule
 
 _FIELDS = ("command", "memory_megabytes", "drain_deadline_seconds")
 
@@ -23,7 +23,7 @@ def process_services(commands: Iterable[Mapping[str, Any]], start_deadline_secon
 
 def timer_calendars(timer: Mapping[str, Any]) -> list[str]:
     """Values of OnCalendar= for the timer."""
-    return timetable(timer.get("cron"), timer.get("every_seconds")).calendars()
+    return parse_schedule(timer.get("cron"), timer.get("every_seconds")).calendars()
 
 
 class FilterModule:

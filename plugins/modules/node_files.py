@@ -121,8 +121,8 @@ class Node:
             return
         before = read(mark)
         run = self.module.params["marks"]["run"].encode()
-        put_back(mark, (run, Attributes(os.geteuid(), os.getegid(), 0o600)))
-        self.undo.append(lambda: put_back(mark, before))
+        restore(mark, (run, Attributes(os.geteuid(), os.getegid(), 0o600)))
+        self.undo.append(lambda: restore(mark, before))
 
     def roll_back(self) -> str:
         """Undoes all changes. Returns the failures, for the end of the error message."""
@@ -150,7 +150,7 @@ class Node:
             self.note(path, content_diff(path, None if before is None else old, new, secret))
             if not self.check:
                 self.replace(path, new, wanted, entry["validate"], secret)
-                self.undo.append(lambda: put_back(path, before))
+                self.undo.append(lambda: restore(path, before))
         if before and before[1] != wanted:
             self.note(path, attributes_diff(path, before[1], wanted))
             if not self.check and old == new:
@@ -214,7 +214,7 @@ class Node:
             target = os.readlink(path)
             self.remove(path, lambda: os.symlink(target, path))
         elif before := read(path):
-            self.remove(path, lambda: put_back(path, before))
+            self.remove(path, lambda: restore(path, before))
 
     def remove(self, path: str, undo: Callable[[], None]) -> None:
         self.note(path, state_diff(path, "present", "absent"))
@@ -283,7 +283,7 @@ def write_new(path: str, content: bytes, wanted: Attributes) -> str:
     return new
 
 
-def put_back(path: str, before: tuple[bytes, Attributes] | None) -> None:
+def restore(path: str, before: tuple[bytes, Attributes] | None) -> None:
     if before is None:
         os.unlink(path)
     else:

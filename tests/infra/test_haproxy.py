@@ -81,7 +81,7 @@ def admin(host: testinfra.host.Host, command: str) -> str:
     program = (
         "import sys; sys.path.insert(0, '/usr/local/lib/bulkhead/installed'); "
         "from bulkhead.node.load_balancers import haproxy_socket as runtime; "
-        "print(runtime.ask(runtime.ADMIN_SOCKET, sys.argv[1]))"
+        "print(runtime.send_command(runtime.ADMIN_SOCKET, sys.argv[1]))"
     )
     with host.sudo():
         return str(host.check_output("python3 -B -c %s %s", program, command))

@@ -18,7 +18,7 @@ REPLACEMENTS = {
 }
 # The words stay valid as code: in backticks, imports, calls, attributes, fields, keywords and keys.
 CODE = re.compile(
-    r"`\w+=?`|^ *from \S+ import .*|[./]\w+|\w+[(=]|^ +mends: |\bTimetable\b|\"(mends?|the way back)\"",
+    r"`\w+=?`|^ *from \S+ import .*|[./]\w+|\w+[(=]|^ +mends: |\"(mends?|the way back)\"",
 )
 EXEMPT = (
     "tests/policy/test_wording.py",
@@ -41,7 +41,7 @@ def dialect_in(line: str) -> list[str]:
         ("def test_host_is_made_anew() -> None:", True),
         ("We recommend the amended settings.", False),
         ("The key `mend` is deprecated.", False),
-        ("from bulkhead.node.application.timetable import timetable", False),
+        ("from bulkhead.status import mends", False),
     ],
 )
 def test_dialect_is_detected_but_code_is_not(line: str, is_dialect: bool) -> None:

@@ -14,7 +14,7 @@ from bulkhead.errors import Error
 from bulkhead.operations.tiers.load_balancers.balancers import Carried, HandOverState, OpenConnections
 from bulkhead.operations.tiers.load_balancers.neighbours import NeighbourTable
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.outside import Answer
+from bulkhead.status.outside import AddressCheck
 
 MACS = {"lb1": "02:00:00:00:00:01", "lb2": "02:00:00:00:00:02", "app1": "02:00:00:00:00:03"}
 HOME = {"public1": "lb1", "public2": "lb2", "internal": "lb1"}
@@ -39,7 +39,7 @@ class Balancers:
         self.long_transactions = False
         self.states: dict[str, str] = {}
         self.interrupt_while_held = False
-        self.answer = Answer(200, 5)
+        self.answer = AddressCheck(200, 5)
         self.boots = 0
         self.neighbours: dict[str, dict[str, str]] = {}  # each host's neighbour table
         self.asked: list[str] = []  # each round over SSH
@@ -87,8 +87,8 @@ class Balancers:
             self.open = {}
         return found
 
-    def wires(self) -> Mapping[str, NeighbourTable | None]:
-        self.asked.append("wires")
+    def neighbour_tables(self) -> Mapping[str, NeighbourTable | None]:
+        self.asked.append("neighbour_tables")
         return {
             name: NeighbourTable(frozenset({mac}), self.neighbours.get(name, {}))
             for name, mac in MACS.items()
@@ -102,7 +102,7 @@ class Balancers:
     def state(self, host: str, _name: str) -> str:
         return self.states.get(host, "backup")
 
-    def ask(self, address: VirtualAddress) -> Answer:
+    def check_address(self, address: VirtualAddress) -> AddressCheck:
         self.log.append(f"ask {address.name}")
         return self.answer
 
@@ -138,7 +138,7 @@ class Balancers:
         if self.kept.get(host, {}).pop(address, None) is not None and self.where[NAMES[address]] != host:
             self.open.pop(address, None)
 
-    def farewell(self, host: str) -> None:
+    def end_keep_alive(self, host: str) -> None:
         self.log.append(f"{host} asks for new connections")
         # HTTP clients reconnect. Shells and other non-HTTP connections stay.
         for address, ports in self.open.items():

@@ -8,7 +8,7 @@ from bulkhead.cluster import haproxy, patroni, rabbitmq
 from bulkhead.config.inventory import Inventory, from_data
 from bulkhead.status.facts import _part_names, _request_for
 from bulkhead.status.host_facts import Etcd, Facts, HostFacts, Release
-from bulkhead.status.outside import Answer
+from bulkhead.status.outside import AddressCheck
 
 RELEASE, OLDER = "0123456789ab", "ba9876543210"
 
@@ -134,7 +134,7 @@ def worker_release(**changes: Any) -> Release:
     running = {RELEASE: "active/running"}
     base = Release(
         current=RELEASE, previous=None, running={}, queues=dict.fromkeys(QUEUES, running),
-        beat={"beat": running}, said=said(),
+        beat={"beat": running}, status_texts=said(),
     )  # fmt: skip
     return replace(base, **changes)
 
@@ -144,7 +144,7 @@ DRAINED = {"by": "ann@desk", "at": "2026-11-22T20:00:00Z"}
 
 def drained_release() -> Release:
     stopped: dict[str, dict[str, str]] = {name: {} for name in QUEUES}
-    return worker_release(queues=stopped, beat={"beat": {}}, said={}, drained=DRAINED)
+    return worker_release(queues=stopped, beat={"beat": {}}, status_texts={}, drained=DRAINED)
 
 
 def server(backend: str, name: str, health: str = "up", **changes: Any) -> haproxy.Server:
@@ -159,7 +159,7 @@ def server(backend: str, name: str, health: str = "up", **changes: Any) -> hapro
         queued=0,
         check="L7OK/200",
         seconds_in_state=60,
-        asked_again=0,
+        retries=0,
     )
     return replace(base, **changes)
 
@@ -218,14 +218,14 @@ def facts(hosts: Mapping[str, list[str]] = HOSTS, **changes: HostFacts) -> Facts
         running = {pool: {RELEASE: "active/running"} for pool in ("web", "api")}
         nodes[name] = replace(nodes[name], release=Release(current=RELEASE, previous=None, running=running))
     for name in hosts["databases"]:
-        leads = name == "db1"
+        is_leader = name == "db1"
         nodes[name] = replace(
             nodes[name],
             services={"patroni.service": "active", "etcd.service": "active"},
             patroni=patroni.PatroniState(
-                "primary" if leads else "replica", "running", cluster_of(hosts["databases"])
+                "primary" if is_leader else "replica", "running", cluster_of(hosts["databases"])
             ),
-            etcd=Etcd(healthy=True, leads=leads, reason=""),
+            etcd=Etcd(healthy=True, is_leader=is_leader, reason=""),
         )
     for name in hosts.get("brokers", []):
         nodes[name] = replace(
@@ -235,11 +235,11 @@ def facts(hosts: Mapping[str, list[str]] = HOSTS, **changes: HostFacts) -> Facts
             metrics=rabbitmq.Metrics((), all_queues() if name == "mq1" else ()),
         )
     for name in hosts.get("workers", []):
-        holds = {"said": said(scheduler="holds the lease with token 7")} if name == "worker1" else {}
+        holds = {"status_texts": said(scheduler="holds the lease with token 7")} if name == "worker1" else {}
         nodes[name] = replace(nodes[name], release=worker_release(**holds))
     nodes.update(changes)
-    answers = {"public1": Answer(200, 12), "public2": Answer(200, 14)}
-    return Facts(seconds=1.2, nodes=nodes, answers=answers)
+    responses = {"public1": AddressCheck(200, 12), "public2": AddressCheck(200, 14)}
+    return Facts(seconds=1.2, nodes=nodes, responses=responses)
 
 
 def gone(name: str) -> HostFacts:

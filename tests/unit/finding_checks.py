@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from bulkhead.status.judge import Finding
+from bulkhead.status.audit import Finding
 
 
 def codes(report: Any) -> list[tuple[str, str]]:
-    """The code and subject of every finding of a view or a judge."""
+    """The code and subject of every finding of a view or an audit."""
     return [(finding.code, finding.subject) for finding in report.findings]
 
 

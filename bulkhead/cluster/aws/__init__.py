@@ -9,7 +9,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from bulkhead.cluster.aws import api, balancer, boundary, first_boot, rights
+from bulkhead.cluster.aws import api, balancer, boundary, first_boot, permissions
 from bulkhead.cluster.aws.api import FORBIDDEN, Api, code_of, explained
 from bulkhead.cluster.aws.balancer import Balancer, Listener, Targets, restore, withdraw
 from bulkhead.cluster.aws.bucket import Bucket
@@ -56,9 +56,9 @@ class Aws:
         return offer(self._api, self._cloud)
 
     @property
-    def _place(self) -> rights.Place:
+    def _place(self) -> permissions.Place:
         partition = self._identity["Arn"].split(":")[1]
-        return rights.Place(
+        return permissions.Place(
             partition,
             self._cloud.region,
             self._identity["Account"],
@@ -72,7 +72,7 @@ class Aws:
     def account(self) -> str:
         return f"AWS account {self._identity['Account']}, {self._cloud.region}, as {self._identity['Arn']}"
 
-    def require_rights(self, changes: Sequence[Change] = ()) -> None:
+    def require_permissions(self, changes: Sequence[Change] = ()) -> None:
         """Dry runs of EC2's calls. IAM and Elastic Load Balancing have none."""
         if not self._account.resources:
             self._discover()
@@ -204,7 +204,7 @@ class Aws:
             del existing[part.name]
             return
         if change.verb == "create":
-            existing[part.name] = kind.make(self._account, part)
+            existing[part.name] = kind.create(self._account, part)
         if missing := settings_of(part, existing[part.name]) if change.verb == "create" else change.settings:
             kind.correct(self._account, part, existing[part.name], missing)
 
@@ -271,7 +271,7 @@ class Aws:
         return keys
 
     def _parameters(self) -> Iterable[Any]:
-        path = f"/bulkhead/{self._account.environment}/{rights.KEYS}"
+        path = f"/bulkhead/{self._account.environment}/{permissions.KEYS}"
         return self._api.pages("ssm", "get_parameters_by_path", "Parameters", Path=path)
 
     def _forget_keys(self) -> None:
@@ -301,10 +301,10 @@ class Aws:
         # No EC2 calls: these credentials may have no permissions yet.
         hosts = takeovers(self._cloud, len(self._cloud.all_zones))
         return {
-            "operator": rights.operator(self._place, removes=False),
-            "operator, to replace and remove": rights.operator(self._place, removes=True),
-            "permissions boundary": rights.boundary(self._place),
-            **{group: rights.host(self._place, group, hosts) for group in sorted(self._cloud.groups)},
+            "operator": permissions.operator(self._place, removes=False),
+            "operator, to replace and remove": permissions.operator(self._place, removes=True),
+            "permissions boundary": permissions.boundary(self._place),
+            **{group: permissions.host(self._place, group, hosts) for group in sorted(self._cloud.groups)},
         }
 
 

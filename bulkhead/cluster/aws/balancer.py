@@ -48,7 +48,7 @@ class Targets:
             for port, arn in _groups(account).items()
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             SERVICE,
             "create_target_group",
@@ -98,7 +98,7 @@ class Balancer:
             balancers[MAIN] = Resource(arn, {"all zones": across}, {"endpoint": balancer["DNSName"]})
         return balancers
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             SERVICE,
             "create_load_balancer",
@@ -138,7 +138,7 @@ class Listener(Fixed):
             )
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             SERVICE,
             "create_listener",

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from bulkhead.cluster.aws import rights
+from bulkhead.cluster.aws import permissions
 from bulkhead.cluster.aws.api import Api
 from bulkhead.errors import RefusedError
 
@@ -13,9 +13,9 @@ class Boundary:
     problem: str = ""  # with what to do
 
 
-def read(api: Api, place: rights.Place) -> Boundary:
+def read(api: Api, place: permissions.Place) -> Boundary:
     """No problem stops a plan: an environment of an earlier version must be able to replace a host."""
-    arn = place.arn(rights.BOUNDARY)
+    arn = place.arn(permissions.BOUNDARY)
     name = arn.rpartition("/")[2]
     try:
         response = api.known("iam", "get_policy", PolicyArn=arn)
@@ -37,7 +37,7 @@ def read(api: Api, place: rights.Place) -> Boundary:
         "iam", "get_policy_version", PolicyArn=arn, VersionId=response["Policy"]["DefaultVersionId"]
     )
     present = version["PolicyVersion"]["Document"]["Statement"]
-    if any(statement not in list(present) for statement in rights.boundary(place)["Statement"]):
+    if any(statement not in list(present) for statement in permissions.boundary(place)["Statement"]):
         return Boundary(
             arn,
             f"the IAM policy {name} lacks statements that hosts need, so failovers or backups may be denied. "

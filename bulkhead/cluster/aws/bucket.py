@@ -53,7 +53,7 @@ class Bucket:
         expiry = own.get("NoncurrentVersionExpiration", {}) if own and own["Status"] == "Enabled" else {}
         return Resource(name, {VERSIONING: status == "Enabled", DAYS: expiry.get("NoncurrentDays")})
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         region = account.api.region
         place = {} if region == WITHOUT_LOCATION else {"LocationConstraint": region}
         account.api.call(

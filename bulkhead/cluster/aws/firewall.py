@@ -42,7 +42,7 @@ class Firewall(Fixed):
             for group in groups
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             "ec2",
             "create_security_group",
@@ -66,7 +66,7 @@ class Rules:
         groups = account.resources[Firewall.name]
         return {name: Resource(group.id, {"rules": group.more["rules"]}) for name, group in groups.items()}
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         return Resource(account.id(Firewall.name, part.name), {"rules": frozenset()})
 
     def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None:

@@ -62,7 +62,7 @@ class Kind(Protocol):
 
     def find(self, account: Account) -> dict[str, Resource]: ...
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         """Creates it. Settings that need further calls are corrected afterwards."""
 
     def correct(self, account: Account, part: Part, resource: Resource, settings: Iterable[str]) -> None: ...

@@ -43,13 +43,15 @@ class Disk(Fixed):
             if (name := account.name(self.name, volume["Tags"]))
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
-        def create(token: str) -> Any:
+    def create(self, account: Account, part: Part) -> Resource:
+        def create_volume(token: str) -> Any:
             return account.api.call(
                 "ec2", "create_volume", ClientToken=token, **self.arguments(account, part)
             )
 
-        volume = _create_once(account, part, create, lambda volume: volume["State"].startswith("delet"))
+        volume = _create_once(
+            account, part, create_volume, lambda volume: volume["State"].startswith("delet")
+        )
         return Resource(volume["VolumeId"], part.settings, {"attached": []})
 
     def arguments(self, account: Account, part: Part) -> dict[str, Any]:
@@ -103,7 +105,7 @@ class Machine:
                         alive[account.name(self.name, instance.get("Tags", ()))] = _resource(instance)
         return alive
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         def launch(token: str) -> Any:
             arguments = self.arguments(account, part)
             return account.api.settled("ec2", "run_instances", ClientToken=token, **arguments)["Instances"][0]
@@ -198,7 +200,7 @@ class Attachment:
             if name in hosts and hosts[name].id in disk.more["attached"]
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         host, disk = account.id(Machine.name, part.name), account.id(Disk.name, part.name)
         wait_until_running(account, part.name)
         account.api.settled("ec2", "attach_volume", VolumeId=disk, InstanceId=host, Device=DEVICE)
@@ -225,7 +227,7 @@ class Address(Fixed):
             for address in response["Addresses"]
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         response = account.api.call(
             "ec2",
             "allocate_address",

@@ -26,7 +26,7 @@ class Network(Fixed):
             for vpc in vpcs
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         response = account.api.call(
             "ec2",
             "create_vpc",
@@ -53,7 +53,7 @@ class Gateway:
             for gateway in gateways
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         response = account.api.call(
             "ec2",
             "create_internet_gateway",
@@ -102,7 +102,7 @@ class Routes:
             for table in tables
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             "ec2",
             "create_route_table",
@@ -144,7 +144,7 @@ class Subnet:
             for subnet in subnets
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         response = account.api.settled(
             "ec2",
             "create_subnet",

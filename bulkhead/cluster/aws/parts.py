@@ -10,7 +10,7 @@ from bulkhead.cluster.aws.firewall import Firewall, Rules, rules
 from bulkhead.cluster.aws.kinds import Resource
 from bulkhead.cluster.aws.machines import Address, Attachment, Disk, Machine
 from bulkhead.cluster.aws.network import MAIN, Gateway, Network, Routes, Subnet
-from bulkhead.cluster.aws.rights import Place, host
+from bulkhead.cluster.aws.permissions import Place, host
 from bulkhead.cluster.aws.roles import Profile, Role
 from bulkhead.cluster.cloud_model import Change, Part, Plan
 from bulkhead.config import machines as planned

@@ -105,7 +105,7 @@ class Role:
         response = account.api.known("iam", "get_role_policy", RoleName=name, PolicyName=POLICY)
         return response and response["PolicyDocument"]
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         name, boundary = full_name(account, part.name), part.more.get("boundary", "")
         with _explaining_denial(part):
             account.api.call(
@@ -158,7 +158,7 @@ class Profile:
             if name in existing
         }
 
-    def make(self, account: Account, part: Part) -> Resource:
+    def create(self, account: Account, part: Part) -> Resource:
         """With the name and path of its role."""
         role = account.resources[Role.name][part.name]
         account.api.call(

@@ -18,7 +18,7 @@ from bulkhead.node.acme.settings import REPORT, SERVED, Settings, served_file
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace as replace_file
 from bulkhead.node.files import sync_directory
-from bulkhead.node.load_balancers.haproxy_socket import ADMIN_SOCKET, NotRunningError, ask, locked
+from bulkhead.node.load_balancers.haproxy_socket import ADMIN_SOCKET, NotRunningError, locked, send_command
 
 
 def install(settings: Settings) -> None:
@@ -104,13 +104,13 @@ def store(name: str, certificate: Certificate) -> str:
 def _update_haproxy(served: dict[str, Certificate]) -> None:
     """Uses the runtime API, because a reload would close long connections at its deadline."""
     try:
-        header, *loaded = ask(ADMIN_SOCKET, f"show ssl crt-list {SERVED}").strip().splitlines()
+        header, *loaded = send_command(ADMIN_SOCKET, f"show ssl crt-list {SERVED}").strip().splitlines()
     except NotRunningError:
         return  # it reads the files when it starts
     if header != f"# {SERVED}":
         return  # a converge has yet to add the directory to its configuration
     for file, certificate in served.items():
-        details = ask(ADMIN_SOCKET, f"show ssl cert {file}")
+        details = send_command(ADMIN_SOCKET, f"show ssl cert {file}")
         if not details.startswith("Filename:"):
             _send(f"new ssl cert {file}", "New empty")
         if certificate.fingerprint not in details:
@@ -124,6 +124,6 @@ def _update_haproxy(served: dict[str, Certificate]) -> None:
 
 
 def _send(command: str, expected: str) -> None:
-    response = ask(ADMIN_SOCKET, command)
+    response = send_command(ADMIN_SOCKET, command)
     if expected not in response:
         raise Refusal(f"HAProxy refused `{command.partition(' <<')[0]}`: {' '.join(response.split())}")

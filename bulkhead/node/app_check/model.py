@@ -57,7 +57,7 @@ class Site:
     def values(self) -> list[Value]:
         """Those of the settings that the project has set."""
         own = ((name, value) for name, value in self.settings.items() if value is not self.defaults.get(name))
-        return [found for name, value in own for found in _walk(value, (name,))]
+        return [match for name, value in own for match in _walk(value, (name,))]
 
     def get(self, path: str) -> Any:
         value: Any = self.settings

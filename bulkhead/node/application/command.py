@@ -67,7 +67,7 @@ class Command:
         return code
 
 
-def how_it_ended(code: int) -> str:
+def describe_exit(code: int) -> str:
     if code >= 0:
         return f"exited with {code}"
     try:

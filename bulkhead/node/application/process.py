@@ -19,7 +19,7 @@ import time
 from typing import Any
 
 from bulkhead.node.application import last_runs
-from bulkhead.node.application.command import BACKGROUND, Command, how_it_ended, program_of
+from bulkhead.node.application.command import BACKGROUND, Command, describe_exit, program_of
 from bulkhead.node.etcd_gateway import EtcdError
 from bulkhead.node.instance import SUFFIX
 from bulkhead.node.launch import ROOT
@@ -155,7 +155,7 @@ def hold(entry: dict[str, Any], lease: Lease, last: str) -> int:
                 command.end()
 
     code = command.wait(heartbeat)
-    print(f"the command {how_it_ended(code)}", flush=True)
+    print(f"the command {describe_exit(code)}", flush=True)
     return 0 if command.stopped else max(code, 1)  # any other exit is a failure
 
 

@@ -40,11 +40,11 @@ ALGORITHM = re.compile(r"[a-z0-9@.-]{1,40}")
 BLOB = re.compile(r"[A-Za-z0-9+/]{40,8192}={0,2}")
 PROTOCOL = re.compile(r"[a-z0-9=.:-]{1,64}")
 LONGEST_COMMAND = 4096
-LONGEST_ANSWER = 64 * 1024
+MAX_RESPONSE_BYTES = 64 * 1024
 # The socket disappears briefly while a release's service restarts.
-PATIENCE_SECONDS = 10
+SOCKET_SECONDS = 10
 # Response timeout. Recording a push may have to wait for a database failover.
-ANSWER_SECONDS = 40
+RESPONSE_SECONDS = 40
 # For an unresponsive filer, or a repository that is being moved.
 WAIT_SECONDS = 25
 # A push names each reference that it changes.
@@ -58,9 +58,9 @@ def settings() -> dict[str, Any]:
 
 
 def dial(path: str, kind: socket.SocketKind) -> socket.socket:
-    for _ in attempts(seconds=PATIENCE_SECONDS, poll_seconds=0.1):
+    for _ in attempts(seconds=SOCKET_SECONDS, poll_seconds=0.1):
         link = socket.socket(socket.AF_UNIX, kind)
-        link.settimeout(PATIENCE_SECONDS)
+        link.settimeout(SOCKET_SECONDS)
         try:
             link.connect(path)
             return link
@@ -73,10 +73,10 @@ def ask(path: str, **question: Any) -> dict[str, Any]:
     """Sends one line of JSON and returns the one-line response."""
     try:
         with dial(path, socket.SOCK_STREAM) as link:
-            link.settimeout(ANSWER_SECONDS)
+            link.settimeout(RESPONSE_SECONDS)
             link.sendall(json.dumps(question).encode() + b"\n")
             response = b""
-            while not response.endswith(b"\n") and len(response) < LONGEST_ANSWER:
+            while not response.endswith(b"\n") and len(response) < MAX_RESPONSE_BYTES:
                 chunk = link.recv(4096)
                 if not chunk:
                     break
@@ -134,7 +134,7 @@ def command(key: str) -> int:
         try:
             socket.send_fds(link, [message], range(STREAMS))
             link.settimeout(None)  # a session may take hours; its unit has the limits
-            response = link.recv(LONGEST_ANSWER)
+            response = link.recv(MAX_RESPONSE_BYTES)
         except OSError:
             response = b""
     if not response:
@@ -149,7 +149,7 @@ def command(key: str) -> int:
 def session() -> None:
     # The connection that systemd accepted.
     link = socket.socket(fileno=os.dup(0))
-    link.settimeout(PATIENCE_SECONDS)
+    link.settimeout(SOCKET_SECONDS)
     config = settings()
     login = user_of(link)
     if login not in {pwd.getpwnam(name).pw_uid for name in config["logins"]}:
@@ -265,7 +265,7 @@ class Program:
                 if pidfd in ready:
                     return
                 link, _ = listener[0].accept()
-                link.settimeout(PATIENCE_SECONDS)
+                link.settimeout(SOCKET_SECONDS)
                 # A hook that has disconnected has aborted its push, and git reports why.
                 with contextlib.suppress(OSError), link, link.makefile("rwb") as lines:
                     lines.write(answer(lines.readline(LONGEST_HOOK)))
@@ -300,10 +300,10 @@ def become(gate: int, streams: Sequence[int]) -> NoReturn:
 
 @contextlib.contextmanager
 def hooks(
-    here: dict[str, Any], what: dict[str, Any]
+    here: dict[str, Any], grant: dict[str, Any]
 ) -> Iterator[tuple[tuple[socket.socket, ...], dict[str, str]]]:
     """Opens the socket for the hooks of a push. It survives a restart of the release's service."""
-    if what["push"] is None:
+    if grant["push"] is None:
         yield (), {}
         return
     path = pathlib.Path(here["places_directory"]) / f"push.{os.getpid()}"
@@ -317,18 +317,18 @@ def hooks(
             path.unlink(missing_ok=True)
 
 
-def pass_on(here: dict[str, Any], what: dict[str, Any], line: bytes) -> bytes:
+def pass_on(here: dict[str, Any], grant: dict[str, Any], line: bytes) -> bytes:
     try:
         question = json.loads(line)
         response = ask(
             here["lookup_socket"],
             ask="pushed",
-            push=what["push"],
+            push=grant["push"],
             event=question["event"],
             changes=question["changes"],
         )
         # One session of hg may push twice, and each push is recorded separately.
-        what["push"] = response.get("push", what["push"])
+        grant["push"] = response.get("push", grant["push"])
     except (Refusal, ValueError, KeyError, TypeError):
         response = {"ok": False, "words": "The server failed during the push. Push again."}
     return json.dumps(response).encode() + b"\n"

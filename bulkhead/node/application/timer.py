@@ -15,8 +15,8 @@ import sys
 import time
 from typing import Any, Literal
 
-from bulkhead.node.application.command import Command, how_it_ended, program_of
-from bulkhead.node.application.timetable import timetable
+from bulkhead.node.application.command import Command, describe_exit, program_of
+from bulkhead.node.application.schedule import parse_schedule
 from bulkhead.node.etcd_gateway import EtcdError
 from bulkhead.node.files import replace
 from bulkhead.node.instance import SUFFIX
@@ -68,7 +68,7 @@ class Run:
         self._members = members
         self._directory = f"{members.prefix}timers/{entry['name']}/"
         self._lease = Lease(members, f"{self._directory}holder")
-        self._timetable = timetable(entry.get("cron"), entry.get("every_seconds"))
+        self._schedule = parse_schedule(entry.get("cron"), entry.get("every_seconds"))
         self._timing = str(entry.get("cron") or entry["every_seconds"])
         waiting = pathlib.Path(os.environ["STATE_DIRECTORY"]) / f"{entry['name']}.waiting"
         # Its unit waits for the end of a pause for a migration. That does not make the run late.
@@ -77,7 +77,7 @@ class Run:
     def run(self) -> int:
         """The command's exit code; 0 if it is not this host's turn."""
         program_of(self._entry["command"], os.environ)
-        due = self._timetable.last_due(time.time() - self._paused_seconds)
+        due = self._schedule.last_due(time.time() - self._paused_seconds)
         try:
             record = retry(
                 lambda: self._claim(due),
@@ -127,7 +127,7 @@ class Run:
 
         code = command.wait(supervise)
         seconds = round(time.time() - record["began"], 1)
-        outcome = how_it_ended(code) + (f", at its limit of {timeout} s" if seconds > timeout else "")
+        outcome = describe_exit(code) + (f", at its limit of {timeout} s" if seconds > timeout else "")
         print(f"the command {outcome} after {seconds:g} s", flush=True)
         finished = {**record, "seconds": seconds, "code": code, "said": outcome}
         self._save(finished)

@@ -15,7 +15,7 @@ from bulkhead.node.errors import Refusal
 
 SHOWN_LINES = 5, 20  # the first and the last ones
 SHORTEST_SECRET = 4  # a shorter one would also blank out ordinary words
-PATIENCE_SECONDS = 3, 30  # until a step is reported as still running: the first time, and again
+REMINDER_SECONDS = 3, 30  # until a step is reported as still running: the first time, and again
 
 _secrets: list[str] = []
 
@@ -47,7 +47,7 @@ def timed(name: str) -> Iterator[None]:
     started, finished = time.monotonic(), threading.Event()
 
     def remind() -> None:
-        first, again = PATIENCE_SECONDS
+        first, again = REMINDER_SECONDS
         with contextlib.suppress(OSError):
             while not finished.wait(first):
                 report(step=shown(name), seconds=time.monotonic() - started, running=True)

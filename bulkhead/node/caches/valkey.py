@@ -10,7 +10,7 @@ from typing import IO, Any
 from bulkhead.node.instance import SUFFIX
 
 SOCKET = "/run/valkey{suffix}/valkey.sock"
-ANSWER_SECONDS = 1.0
+RESPONSE_SECONDS = 1.0
 # A primary and its replicas exchange a message every second.
 ALIVE_SECONDS = 3
 
@@ -28,13 +28,13 @@ class StoppedError(SilentError):
 
 
 @dataclass(frozen=True)
-class Seen:
+class Info:
     """Valkey's reply to INFO."""
 
     facts: Mapping[str, str]
 
     @property
-    def leads(self) -> bool:
+    def is_primary(self) -> bool:
         return self.facts["role"] == "master"
 
     @property
@@ -54,7 +54,7 @@ class Seen:
 
     @property
     def in_sync(self) -> bool:
-        return self.leads or self.hears_primary
+        return self.is_primary or self.hears_primary
 
     @property
     def replicas(self) -> list[str]:
@@ -74,7 +74,7 @@ class Seen:
     def report(self) -> dict[str, Any]:
         """The facts for `bulkhead status` and the metrics."""
         return {
-            "leads": self.leads,
+            "leads": self.is_primary,
             "follows": self.follows,
             "in_sync": self.in_sync,
             "replicas": self.replicas,
@@ -92,7 +92,7 @@ class Valkey:
         """Valkey's reply. Raises SilentError if there is none, and RefusedError for an error reply."""
         try:
             with socket.socket(socket.AF_UNIX) as connection:
-                connection.settimeout(ANSWER_SECONDS)
+                connection.settimeout(RESPONSE_SECONDS)
                 connection.connect(self._path)
                 connection.sendall(command(self._login) + command(arguments))
                 with connection.makefile("rb") as stream:
@@ -103,9 +103,9 @@ class Valkey:
         except OSError as error:
             raise SilentError(f"Valkey does not respond: {error}") from None
 
-    def inspect(self) -> Seen:
+    def inspect(self) -> Info:
         text = self.call("INFO", "server", "replication", "memory", "keyspace")
-        return Seen(dict(line.split(":", 1) for line in text.splitlines() if ":" in line))
+        return Info(dict(line.split(":", 1) for line in text.splitlines() if ":" in line))
 
 
 def command(arguments: tuple[str, ...]) -> bytes:

@@ -34,7 +34,7 @@ from operator import not_
 from pathlib import Path
 from typing import Any
 
-from bulkhead.node.caches.valkey import RefusedError, Seen, SilentError, StoppedError, Valkey
+from bulkhead.node.caches.valkey import Info, RefusedError, SilentError, StoppedError, Valkey
 from bulkhead.node.etcd_gateway import EtcdError
 from bulkhead.node.instance import SUFFIX
 from bulkhead.node.lease import TTL_SECONDS, Lease, LostError, Members
@@ -109,7 +109,7 @@ class Watch:
         except (SilentError, RefusedError):
             pass
 
-    def _inspect(self) -> Seen | None:
+    def _inspect(self) -> Info | None:
         try:
             info = self._valkey.inspect()
         except StoppedError:
@@ -125,9 +125,9 @@ class Watch:
         self._responded = time.monotonic()
         if info.facts["run_id"] != self._run_id:
             self._run_id = info.facts["run_id"]
-            self._current_until = self._responded + STALE_SECONDS if info.leads else 0.0
+            self._current_until = self._responded + STALE_SECONDS if info.is_primary else 0.0
         # A primary that was frozen for long may have had a successor, unless it still has all replicas.
-        if info.hears_primary or (info.leads and (self._has_data or len(info.replicas) >= self._others)):
+        if info.hears_primary or (info.is_primary and (self._has_data or len(info.replicas) >= self._others)):
             self._current_until = self._responded + STALE_SECONDS
         return info
 
@@ -135,7 +135,7 @@ class Watch:
     def _has_data(self) -> bool:
         return time.monotonic() < self._current_until
 
-    def _assign(self, info: Seen | None) -> None:
+    def _assign(self, info: Info | None) -> None:
         primary = primary_of(self._members)
         self._require_replicas(info, 0)
         if primary:
@@ -146,33 +146,33 @@ class Watch:
             self._replica_of(f"Replicating from {primary}.", primary, self._port)
         elif not primary and info and self._may_promote(info) and self._lease.take(self._address):
             self._holds_lease, self._must_flush = True, not self._has_data
-            if not info.leads:
+            if not info.is_primary:
                 self._replica_of("Promoting to primary.", "NO", "ONE")
             self._flush_stale_data(info)
 
-    def _require_replicas(self, info: Seen | None, count: int) -> None:
+    def _require_replicas(self, info: Info | None, count: int) -> None:
         """Makes Valkey refuse writes unless it has heard from this many replicas in the last two seconds."""
         if info and info.is_persistent and (count or "min_slaves_good_slaves" in info.facts):
             self._valkey.call(
                 "CONFIG", "SET", "min-replicas-to-write", str(count), "min-replicas-max-lag", "2"
             )
 
-    def _keep(self, info: Seen | None) -> None:
-        if info and not info.leads:
+    def _keep(self, info: Info | None) -> None:
+        if info and not info.is_primary:
             self._release()  # Valkey has restarted without data, and others may still have them
         elif self._holds_lease:
             self._lease.renew()
             if info:
                 self._flush_stale_data(info)
 
-    def _flush_stale_data(self, info: Seen) -> None:
+    def _flush_stale_data(self, info: Info) -> None:
         """Only a primary accepts the command, so it follows the promotion."""
         if self._must_flush:
             print("Starting with an empty cache: this member has no current data.", flush=True)
             self._valkey.call("FLUSHDB" if info.is_persistent else "FLUSHALL", "ASYNC")
             self._must_flush, self._current_until = False, time.monotonic() + STALE_SECONDS
 
-    def _may_promote(self, info: Seen) -> bool:
+    def _may_promote(self, info: Info) -> bool:
         """Whether to take the lease, which nobody holds."""
         now = time.monotonic()
         self._free_since = self._free_since or now
@@ -181,8 +181,8 @@ class Watch:
         seconds = WITHOUT_JOBS_SECONDS if info.is_persistent and "db1" not in info.facts else EMPTY_SECONDS
         return self._has_data or not self._others or now - self._free_since > seconds
 
-    def _step_down(self, info: Seen | None, reason: str) -> None:
-        if info and info.leads:
+    def _step_down(self, info: Info | None, reason: str) -> None:
+        if info and info.is_primary:
             self._replica_of(f"{reason}: stepping down.", *self._dummy_primary)
 
     def _replica_of(self, message: str, *primary: str) -> None:
@@ -245,7 +245,7 @@ def lacking(valkey: Valkey, members: Members) -> str:
     return f"it has not synced with {primary}" if primary else "there is no primary"
 
 
-def be_nobody(port: int) -> None:
+def reject_connections(port: int) -> None:
     """Closes each connection to this port, in the background."""
     server = socketserver.TCPServer(
         (LOOPBACK, port), socketserver.BaseRequestHandler, bind_and_activate=False
@@ -257,7 +257,7 @@ def be_nobody(port: int) -> None:
 
 
 def watch(settings: Mapping[str, Any], valkey: Valkey, members: Members) -> int:
-    be_nobody(int(settings["nobody_port"]))
+    reject_connections(int(settings["nobody_port"]))
     watcher = Watch(settings, valkey, members)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     try:

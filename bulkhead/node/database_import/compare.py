@@ -28,23 +28,23 @@ FLOATS = """
     WHERE attrelid = %s::regclass AND attnum > 0 AND atttypid IN ('float4'::regtype, 'float8'::regtype)"""
 
 
-def compare(out: Side, into: Side, names: Sequence[str], patience: float) -> dict[str, int]:
+def compare(out: Side, into: Side, names: Sequence[str], catch_up_seconds: float) -> dict[str, int]:
     """The number of different rows of each table that has some. `out` is the active database."""
     counts = {}
     for table in out.tables():
-        if table.name in names and (rows := differences(out, into, table, patience)):
+        if table.name in names and (rows := differences(out, into, table, catch_up_seconds)):
             counts[table.name] = rows
     return counts
 
 
-def differences(out: Side, into: Side, table: Table, patience: float) -> int:
+def differences(out: Side, into: Side, table: Table, catch_up_seconds: float) -> int:
     buckets = 1
     while buckets < MOST_BUCKETS and buckets * ROWS_IN_BUCKET < table.rows:
         buckets *= 2
     old = min(out.version, into.version) < SAME_FLOATS
     hashed = (COUNTED if old and out.value(FLOATS, table.name) else HASHES).format(table=table.name)
     ours = sums(out, hashed, buckets)
-    caught_up(out, into, patience)
+    caught_up(out, into, catch_up_seconds)
     theirs = sums(into, hashed, buckets)
     unequal = [bucket for bucket in ours.keys() | theirs.keys() if ours.get(bucket) != theirs.get(bucket)]
     missing: Counter[int] | None = None
@@ -53,7 +53,7 @@ def differences(out: Side, into: Side, table: Table, patience: float) -> int:
         if not unequal or (missing is not None and not missing and not extra):
             return 0
         before = hashes(out, hashed, buckets, unequal)
-        caught_up(out, into, patience)
+        caught_up(out, into, catch_up_seconds)
         replicated = hashes(into, hashed, buckets, unequal)
         after = hashes(out, hashed, buckets, unequal)
         now_missing, now_extra = (before & after) - replicated, replicated - (before | after)

@@ -175,11 +175,11 @@ class Side:
             f" AND NOT ({ours})"
         )
 
-        def ended() -> bool:
+        def are_closed() -> bool:
             self.run(f"SELECT pg_terminate_backend(pid) {clients}")
             return not self.value(f"SELECT count(*) {clients}")
 
-        until(ended, END_SECONDS, f"sessions of {self.database} did not close within {END_SECONDS} s")
+        until(are_closed, END_SECONDS, f"sessions of {self.database} did not close within {END_SECONDS} s")
 
     # --- replication ----------------------------------------------------------------------------------------
 
@@ -231,7 +231,7 @@ class Side:
         verb = "ALTER" if self.value("SELECT 1 FROM pg_publication WHERE pubname = %s", lane) else "CREATE"
         self.run(f"{verb} PUBLICATION {lane} {'SET' if verb == 'ALTER' else 'FOR'} TABLE {names}")
 
-    def make_marks(self) -> None:
+    def create_marks(self) -> None:
         self.run(f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
         self.run(f"CREATE TABLE IF NOT EXISTS {MARKS} (id bigint PRIMARY KEY, at timestamptz DEFAULT now())")
 
@@ -257,9 +257,9 @@ def prefer(connection: Any, name: str, value: str) -> None:
         cursor.execute(f"SET {name} = %s", (value,))
 
 
-def until(condition: Any, seconds: float, what: str = "") -> None:
+def until(condition: Any, seconds: float, message: str = "") -> None:
     if not poll_until(condition, seconds=seconds, poll_seconds=POLL_SECONDS):
-        raise Late(what)
+        raise Late(message)
 
 
 def caught_up(out: Side, into: Side, seconds: float) -> float:

@@ -37,9 +37,9 @@ IDENTIFYING = """
 def start(source: Side, cluster: Side, settings: dict[str, Any]) -> None:
     """Copies the schema, and subscribes the cluster to the source's rows."""
     for side in (source, cluster):
-        side.make_marks()
+        side.create_marks()
     if settings["way_back"]:
-        lead_back(source, cluster, settings, tables=[])  # shows whether the source reaches the cluster
+        replicate_back(source, cluster, settings, tables=[])  # shows whether the source reaches the cluster
     cluster.close()
     cluster.end_sessions()
     tables = [table.name for table in source.tables()]
@@ -141,7 +141,7 @@ def _create_postponed(cluster: Side, cursor: Any, deadline: float) -> int:
     return 0
 
 
-def lead_back(source: Side, cluster: Side, settings: dict[str, Any], tables: Sequence[str]) -> None:
+def replicate_back(source: Side, cluster: Side, settings: dict[str, Any], tables: Sequence[str]) -> None:
     """Sets up reverse replication: creates the source's subscription, disabled. It is recreated each time,
     because a disabled subscription cannot be refreshed with new tables."""
     password = secrets.token_urlsafe(32)

@@ -12,11 +12,11 @@ from typing import Any
 
 import psycopg2
 
-from bulkhead.node.database_import.look import MATERIALIZED
+from bulkhead.node.database_import.inspection import MATERIALIZED
 from bulkhead.node.database_import.objects import BACK, FORWARD, SCHEMA
 from bulkhead.node.database_import.pair import Refused, Side, caught_up, writers_held
 from bulkhead.node.database_import.schema import require_same_columns, require_same_schema
-from bulkhead.node.database_import.start import lead_back
+from bulkhead.node.database_import.start import replicate_back
 
 FAILOVER_SLOTS = 170000
 NEAR_SECONDS = 5.0  # maximum replication lag at the start of the pause
@@ -36,7 +36,7 @@ def prepare(source: Side, cluster: Side, settings: dict[str, Any]) -> None:
             if source.slot(FORWARD) is None:
                 source.run("SELECT pg_create_logical_replication_slot(%s, 'pgoutput')", FORWARD)
         else:
-            lead_back(source, cluster, settings, [table.name for table in cluster.tables()])
+            replicate_back(source, cluster, settings, [table.name for table in cluster.tables()])
             cluster.drop_slots(f"^{BACK}$")  # left by an interrupted cutover; its WAL may be lost
             # PostgreSQL copies it to the standbys, so that the source can follow through a failover.
             failover = ", failover => true" if cluster.version >= FAILOVER_SLOTS else ""

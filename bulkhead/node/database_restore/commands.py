@@ -48,7 +48,7 @@ from bulkhead.node.database_restore.place import (
     NO_BACKUP,
     Place,
     RestoreOrder,
-    make_directories,
+    create_directories,
 )
 from bulkhead.node.database_restore.reconcile import reconcile
 from bulkhead.node.errors import REFUSED
@@ -95,7 +95,7 @@ def start(place: Place, *arguments: str) -> int:
 
 def run(place: Place, order: RestoreOrder) -> int:
     """Runs the restore inside its systemd unit. Returns the exit code."""
-    make_directories(place)
+    create_directories(place)
     place.write_order(order)
     try:
         with _recovered(place, order) as (server, result):
@@ -162,7 +162,7 @@ def run_drill(place: Place, id: str, marker_seconds: int) -> int:
     """Restores, checks, deletes the copy and publishes the result."""
     started, size, order, error = time.time(), 0, None, ""
     shutil.rmtree(place.work, ignore_errors=True)
-    make_directories(place)
+    create_directories(place)
     try:
         order = drill.choose(place, id)
         place.write_order(order)

@@ -115,12 +115,12 @@ def check(place: Place, order: RestoreOrder, marker_seconds: int) -> None:
         raise HostError(f"pg_amcheck: {lines[0] if lines else result.returncode}")
 
 
-def publish(began: float, size: int, order: RestoreOrder | None, error: str = "") -> None:
+def publish(started: float, size: int, order: RestoreOrder | None, error: str = "") -> None:
     """Keeps the last good result beside a later failure."""
     before = _results()
     result = {
         "at": round(time.time()),
-        "seconds": round(time.time() - began),
+        "seconds": round(time.time() - started),
         "bytes": size,
         "target": order.target if order else "",
         "error": error,

@@ -8,7 +8,7 @@ from typing import Any
 
 from bulkhead.node.etcd_gateway import Gateway, decode, encode, end_of
 
-ANSWER_SECONDS = 10
+RESPONSE_SECONDS = 10
 # The cluster's settings and its identity stay the same. The rest would keep the restored member from becoming
 # the primary: the synchronous members, the last WAL position and the leader key.
 KEPT = ("config", "initialize")
@@ -58,7 +58,7 @@ def _keys(settings: Mapping[str, Any]) -> tuple[Gateway, str, dict[str, str]]:
 def _healthy_member(etcd: Mapping[str, Any]) -> Gateway:
     """The first healthy member of etcd. This host's member is tried first."""
     for endpoint in etcd["hosts"]:
-        gateway = Gateway(endpoint, etcd["cacert"], ANSWER_SECONDS)
+        gateway = Gateway(endpoint, etcd["cacert"], RESPONSE_SECONDS)
         try:
             if gateway.healthy():
                 return gateway

@@ -95,7 +95,7 @@ class Place:
         replace(self.work / "wish.json", json.dumps(vars(order)))
 
 
-def make_directories(place: Place) -> None:
+def create_directories(place: Place) -> None:
     """Creates the restore's directories. The caller, PostgreSQL's user, owns them."""
     os.umask(0o077)
     for name in ("", "socket", "spool", "lock", "tablespaces"):

@@ -16,7 +16,7 @@ from bulkhead.node.etcd_gateway import EtcdError, Gateway, decode, encode, end_o
 
 PATRONI = "/service/"
 POLL_SECONDS = 10
-ANSWER_SECONDS = 5
+RESPONSE_SECONDS = 5
 
 
 def step_down(gateway: Gateway, ca_path: str) -> str:
@@ -35,7 +35,7 @@ def step_down(gateway: Gateway, ca_path: str) -> str:
         urls = member.get("clientURLs")
         if member.get("isLearner") or not urls:
             return ""
-        if not Gateway(urls[0].removeprefix("https://"), ca_path, ANSWER_SECONDS).healthy():
+        if not Gateway(urls[0].removeprefix("https://"), ca_path, RESPONSE_SECONDS).healthy():
             return ""
     successor = min(members.values(), key=lambda member: member["name"])
     gateway.call("maintenance/transfer-leadership", targetID=successor["ID"])
@@ -49,7 +49,7 @@ def main(arguments: list[str]) -> NoReturn:
         settings = json.loads(Path(arguments[0]).read_text())  # a rotation changes it
         try:
             if gateway is None:  # the session is kept, because each login is a write
-                gateway = Gateway(settings["endpoint"], settings["ca_path"], ANSWER_SECONDS)
+                gateway = Gateway(settings["endpoint"], settings["ca_path"], RESPONSE_SECONDS)
                 gateway.sign_in("root", settings["password"])
             if successor := step_down(gateway, settings["ca_path"]):
                 print(f"This host has the primary, so {successor} now leads etcd.", flush=True)

@@ -52,7 +52,7 @@ WAL_STATE = STATE.with_name("wal.json")
 # would delay each promotion.
 FROM_ARCHIVE = STATE.with_name("from-archive")
 POLL_SECONDS = 5
-ANSWER_SECONDS = 5
+RESPONSE_SECONDS = 5
 # A standby requests WAL every 5 s. An older error may refer to a previous primary.
 FRESH_SECONDS = 20
 # Grace period between Patroni accepting a clone and starting it, and between its completion and streaming.
@@ -107,7 +107,7 @@ def has_own_rows(positions: list[Position], leader_timeline: int, history: list[
 
 
 def exchange(address: str, context: ssl.SSLContext, path: str, body: Any, headers: dict[str, str]) -> Any:
-    connection = Connection(address, seconds=ANSWER_SECONDS, tls=context)
+    connection = Connection(address, seconds=RESPONSE_SECONDS, tls=context)
     response = connection.fetch(path, headers, None if body is None else json.dumps(body))
     text = response.text
     # Patroni describes a member that does not serve with status 503 and JSON; a refusal is plain text.
@@ -133,7 +133,7 @@ class Patroni:
         control = self.settings["ctl"]
         return client_context(control["cacert"], (control["certfile"], control["keyfile"]))
 
-    def ask(self, path: str, body: Any = None) -> Any:
+    def request(self, path: str, body: Any = None) -> Any:
         login = "{username}:{password}".format_map(self.settings["ctl"]["authentication"])
         headers = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"}
         return exchange(self.settings["restapi"]["connect_address"], self._context, path, body, headers)
@@ -159,7 +159,7 @@ class Patroni:
 
     def _read(self, name: str) -> Any:
         etcd = self.settings["etcd3"]
-        gateway = Gateway(etcd["hosts"][0], etcd["cacert"], ANSWER_SECONDS)
+        gateway = Gateway(etcd["hosts"][0], etcd["cacert"], RESPONSE_SECONDS)
         gateway.sign_in(etcd["username"], etcd["password"])
         key = f"{self.settings['namespace']}{self.settings['scope']}/{name}"
         return json.loads(decode(gateway.call("kv/range", key=encode(key))["kvs"][0]["value"]))
@@ -195,7 +195,7 @@ class Patroni:
             password=login["password"],
             sslmode=login["sslmode"],
             sslrootcert=login["sslrootcert"],
-            connect_timeout=ANSWER_SECONDS,
+            connect_timeout=RESPONSE_SECONDS,
             application_name="postgres-watch",
         )
         session.autocommit = True
@@ -237,7 +237,7 @@ class Watch:
 
     def inspect(self, patroni: Patroni) -> dict[str, Any]:
         """Returns the facts that Patroni does not report. Starts a clone if this member needs one."""
-        member, cluster = patroni.ask("/patroni"), patroni.ask("/cluster")
+        member, cluster = patroni.request("/patroni"), patroni.request("/cluster")
         leader = next((peer for peer in cluster["members"] if peer["role"] == "leader"), None)
         is_streaming = member.get("replication_state") == "streaming"
         if leader is None or leader["name"] == patroni.name or is_streaming:
@@ -271,7 +271,7 @@ class Watch:
             return {}
         if CANNOT_CATCH_UP.search(error):
             has_diverged = has_own_rows(
-                patroni.positions(member), leader["timeline"], patroni.ask("/history")
+                patroni.positions(member), leader["timeline"], patroni.request("/history")
             )
             facts["not_cloned"] = "own rows" if has_diverged else self._clone(patroni, leader)
         return facts
@@ -292,7 +292,7 @@ class Watch:
         with self._lock.cursor() as cursor:
             cursor.execute(LOCK)
             locked = cursor.fetchone() == (True,)
-        cluster = patroni.ask("/cluster")
+        cluster = patroni.request("/cluster")
         if cluster.get("pause"):
             self._unlock()
             return "paused"
@@ -300,7 +300,7 @@ class Watch:
             self._unlock()
             return "another clone"
         print(f"Cloning from {leader['name']}: {self._error}", flush=True)
-        patroni.ask("/reinitialize", {"force": True})
+        patroni.request("/reinitialize", {"force": True})
         self._settled_at = time.monotonic() + SETTLE_SECONDS
         return ""
 

@@ -10,7 +10,7 @@ import subprocess
 from typing import Any
 
 from bulkhead.node.files import PKI
-from bulkhead.node.probing import LIMIT, LoginError, Settings, ask, fetch, output
+from bulkhead.node.probing import LIMIT, LoginError, Settings, fetch, fetch_json, output
 
 LEDGER_PAGE = 100  # entries
 WATCHDOG = pathlib.Path("/dev/watchdog")
@@ -20,8 +20,8 @@ def patroni(settings: Settings) -> dict[str, Any]:
     """Patroni's status, and the findings of bulkhead/node/databases/postgres_watch.py."""
     watch = pathlib.Path("/run/postgres-watch/state.json")
     return {
-        "member": ask(settings, 8008, "/patroni"),
-        "cluster": ask(settings, 8008, "/cluster"),
+        "member": fetch_json(settings, 8008, "/patroni"),
+        "cluster": fetch_json(settings, 8008, "/cluster"),
         "watch": json.loads(watch.read_text()) if watch.exists() else {},
         "watchdog_armed": is_watchdog_armed(),
     }
@@ -51,14 +51,14 @@ def backups(_settings: Settings) -> dict[str, Any]:
 
 def etcd(settings: Settings) -> dict[str, Any]:
     """Whether it is healthy, and whether it is the leader. The metrics need no login."""
-    leads = "etcd_server_is_leader 1" in fetch(settings, 2381, "/metrics").decode().splitlines()
-    return {"health": ask(settings, 2379, "/health"), "leads": leads}
+    is_leader = "etcd_server_is_leader 1" in fetch(settings, 2381, "/metrics").decode().splitlines()
+    return {"health": fetch_json(settings, 2379, "/health"), "leads": is_leader}
 
 
 def etcd_members(settings: Settings) -> Any:
     """Tries without a login first, because a login needs a quorum. From etcd 3.5.28 on, it is required."""
     with contextlib.suppress(LoginError, KeyError, ValueError):
-        return ask(settings, 2379, "/v3/cluster/member/list", "{}")["members"]
+        return fetch_json(settings, 2379, "/v3/cluster/member/list", "{}")["members"]
     return etcd_session(settings).call("cluster/member/list")["members"]
 
 

@@ -76,7 +76,7 @@ class Guard:
     direct: dict[str, float] = field(default_factory=dict)
     relayed: dict[str, Claim] = field(default_factory=dict)
     newest: dict[str, Claim] = field(default_factory=dict)  # of each peer, heard directly or relayed
-    heard: dict[str, float] = field(default_factory=dict)
+    last_contact: dict[str, float] = field(default_factory=dict)
     since: dict[str, float] = field(default_factory=dict)
     ticked: float = 0.0
     mark: float = 0.0
@@ -87,22 +87,22 @@ class Guard:
     def __post_init__(self) -> None:
         # At the start every peer and witness counts as heard.
         self.direct = dict.fromkeys(self.peers, self.now)
-        self.heard = dict.fromkeys(self.witnesses, self.now)
+        self.last_contact = dict.fromkeys(self.witnesses, self.now)
         self.ticked = self.now
 
     @property
     def peers_are_witnesses(self) -> bool:
         return bool(self.peers) and set(self.witnesses) == set(self.peers)
 
-    def hear_peer(self, name: str, now: float, owns: dict[str, float] | None = None) -> None:
+    def record_peer(self, name: str, now: float, owns: dict[str, float] | None = None) -> None:
         if name in self.direct:
             self.direct[name] = now
             self.newest[name] = self.firsthand[name] = Claim(now, owns or {})
 
-    def hear_witness(self, name: str, claims: dict[str, Claim], now: float) -> None:
-        if name not in self.heard:
+    def record_witness(self, name: str, claims: dict[str, Claim], now: float) -> None:
+        if name not in self.last_contact:
             return
-        self.heard[name] = now
+        self.last_contact[name] = now
         for peer, claim in claims.items():
             if peer in self.direct and claim.at >= self.relayed.get(peer, claim).at:
                 self.relayed[peer] = claim
@@ -115,7 +115,7 @@ class Guard:
             # State from before the freeze is stale. Wait for two checks, so that keepalived notices first.
             self.marks_needed = 2
             self.direct = dict.fromkeys(self.peers, now)
-            self.heard = dict.fromkeys(self.witnesses, now)
+            self.last_contact = dict.fromkeys(self.witnesses, now)
             self.relayed, self.newest, self.firsthand, self.since = {}, {}, {}, {}
         self.ticked = now
         if mark != self.mark:
@@ -130,7 +130,7 @@ class Guard:
             return set()
         silent = {peer for peer, at in self.direct.items() if now - at > SUSPECT_SECONDS}
         lost = all(now - at > LOST_SECONDS for at in self.direct.values())
-        reachable = [name for name, at in self.heard.items() if now - at <= LOST_SECONDS]
+        reachable = [name for name, at in self.last_contact.items() if now - at <= LOST_SECONDS]
         if self.peers_are_witnesses:
             is_isolated = 2 * (len(reachable) + 1) < len(self.peers) + 1
         else:
@@ -271,7 +271,7 @@ class Kernel:
         if key in self.gone() or (self.missed and self.all().get(key) != self.looked.get(key)):
             self.change(GONE_ADDRESS, REQUEST | ACKNOWLEDGE, address, index, seconds)
 
-    def change(self, what: int, flags: int, address: str, index: int, seconds: int) -> None:
+    def change(self, message_type: int, flags: int, address: str, index: int, seconds: int) -> None:
         target = ipaddress.ip_interface(address)
         body = struct.pack("=BBBBi", family_of(str(target.ip)), target.network.prefixlen, 0, 0, index)
         body += attribute(LOCAL, target.ip.packed) + attribute(ADDRESS, target.ip.packed)
@@ -279,11 +279,11 @@ class Kernel:
         if target.version == 6:
             # Otherwise the route to the whole network would expire with the address.
             body += attribute(FLAGS, struct.pack("=I", NO_PREFIX_ROUTE))
-        self.send(what, flags, body)
+        self.send(message_type, flags, body)
         response = self.socket.recv(65536)
         kind, code = struct.unpack_from("=H", response, 4)[0], struct.unpack_from("=i", response, 16)[0]
-        if kind == ERROR and code and (what, -code) != (GONE_ADDRESS, errno.EADDRNOTAVAIL):
-            raise OSError(-code, f"{'renewing' if what == NEW_ADDRESS else 'removing'} {address}")
+        if kind == ERROR and code and (message_type, -code) != (GONE_ADDRESS, errno.EADDRNOTAVAIL):
+            raise OSError(-code, f"{'renewing' if message_type == NEW_ADDRESS else 'removing'} {address}")
 
     def send(self, kind: int, flags: int, body: bytes) -> None:
         self.socket.send(struct.pack("=IHHII", 16 + len(body), kind, flags, 0, 0) + body)
@@ -368,7 +368,7 @@ class Network:
     def take(self, guard: Guard, name: str, message: dict[str, Any]) -> None:
         at = now()
         if name in self.peers:
-            guard.hear_peer(name, at, {str(k): float(v) for k, v in message["owns"].items()})
+            guard.record_peer(name, at, {str(k): float(v) for k, v in message["owns"].items()})
         if name in self.witnesses:
             claims = {
                 str(peer): Claim(
@@ -376,7 +376,7 @@ class Network:
                 )
                 for peer, claim in message.get("claims", {}).items()
             }
-            guard.hear_witness(name, claims, at)
+            guard.record_witness(name, claims, at)
 
 
 class Reports:

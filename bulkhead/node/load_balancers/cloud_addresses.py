@@ -41,11 +41,11 @@ FRESH_SECONDS = 1.0
 RETRY_SECONDS, LONGEST_RETRY_SECONDS = 0.5, 8.0
 CONTEST_SECONDS, LONGEST_CONTEST_SECONDS = 15.0, 600.0
 
-LOOK, TAKE = "look", "take"
+POLL, TAKE = "poll", "take"
 
 
 @dataclass(frozen=True)
-class Seen:
+class AddressState:
     """The state of one address on one load balancer, for `bulkhead status`."""
 
     owner: bool  # keepalived has the address here
@@ -66,7 +66,7 @@ class Keeper:
     owner: bool = False
     place: str | None = None
     confirmed: bool = False  # since the takeover, a poll showed that the cloud sends packets here
-    look_at: float = 0.0
+    poll_at: float = 0.0
     retry_at: float = 0.0
     failures: int = 0
     contest_until: float = 0.0
@@ -74,7 +74,7 @@ class Keeper:
     problem: str = ""
 
     def next(self, owners: Owners, now: float) -> str:
-        """The next step: LOOK, TAKE or nothing."""
+        """The next step: POLL, TAKE or nothing."""
         if now - owners.at > FRESH_SECONDS:
             return ""
         owner = self.name in owners.here
@@ -87,7 +87,7 @@ class Keeper:
             return ""
         if owner and self.place != self.interface and not self.waits(owners, now):
             return TAKE
-        return LOOK if now >= self.look_at else ""
+        return POLL if now >= self.poll_at else ""
 
     def waits(self, owners: Owners, now: float) -> bool:
         """Whether another load balancer may own the address too."""
@@ -103,12 +103,12 @@ class Keeper:
             self.contest_until = now + self.grown(CONTEST_SECONDS, self.contests, LONGEST_CONTEST_SECONDS)
         self.confirmed = self.owner and place == self.interface
         self.place = place
-        self.look_at = now + (OWNER_POLL_SECONDS if self.owner else STANDBY_SECONDS)
+        self.poll_at = now + (OWNER_POLL_SECONDS if self.owner else STANDBY_SECONDS)
 
     def took(self, now: float) -> None:
         self.succeeded()
         self.place = self.interface
-        self.look_at = now + CONFIRM_SECONDS
+        self.poll_at = now + CONFIRM_SECONDS
 
     def succeeded(self) -> None:
         self.failures, self.problem = 0, ""
@@ -121,11 +121,11 @@ class Keeper:
         """Exponential backoff with jitter, so that two hosts do not act at the same moment."""
         return float(min(longest, seconds * 2 ** min(times - 1, 16)) * (1 + self.jitter()))
 
-    def seen(self, owners: Owners, now: float) -> Seen:
+    def seen(self, owners: Owners, now: float) -> AddressState:
         here = None if self.place is None else self.place == self.interface
         waits = self.owner and self.waits(owners, now)
         count = self.owner + (self.name in owners.elsewhere)
-        return Seen(self.owner, here, self.place or "", self.problem, waits, count)
+        return AddressState(self.owner, here, self.place or "", self.problem, waits, count)
 
 
 @dataclass
@@ -133,7 +133,7 @@ class Board:
     """The guard's last report, and the state of each address."""
 
     owners: Owners = field(default_factory=Owners)
-    seen: dict[str, Seen] = field(default_factory=dict)
+    seen: dict[str, AddressState] = field(default_factory=dict)
     changed: threading.Condition = field(default_factory=threading.Condition)
 
     def report(self, owners: Owners) -> None:
@@ -149,7 +149,7 @@ class Board:
             self.changed.wait(seconds)
             return self.owners
 
-    def note(self, name: str, seen: Seen) -> None:
+    def note(self, name: str, seen: AddressState) -> None:
         with self.changed:
             if self.seen.get(name) == seen:
                 return
@@ -173,7 +173,7 @@ def keep(address: CloudAddress, interface: str, cloud: Cloud, board: Board) -> N
                 cloud.take(address)
                 keeper.took(now())
                 print(f"{address.name}: moved in {now() - started:.2f} s", flush=True)
-            elif step == LOOK:
+            elif step == POLL:
                 place = cloud.place(address)
                 keeper.looked(place, board.owners, now())
         except CloudError as error:

@@ -40,7 +40,7 @@ class Right:
 
 
 ELASTIC, ROUTED, SECONDARY = "elastic_ip", "route_tables", "secondary private address"
-RIGHTS = (
+PERMISSIONS = (
     Right("ec2:DescribeAddresses", ELASTIC),
     Right("ec2:AssociateAddress", ELASTIC, ("elastic-ip", "network-interface", "instance")),
     Right("ec2:DescribeRouteTables", ROUTED),

@@ -118,9 +118,9 @@ def families() -> list[int]:
 # --- the base rules -----------------------------------------------------------------------------------------
 
 
-def wrong_settings() -> dict[Path, str]:
+def unmet_sysctls() -> dict[Path, str]:
     """The required value of each kernel setting that is wrong."""
-    wrong = {
+    unmet = {
         path: value
         for family in {4, *families()}
         for name, value in SETTINGS[family].items()
@@ -130,16 +130,16 @@ def wrong_settings() -> dict[Path, str]:
     # interface. The larger one of `all` and the interface's own counts.
     filters = {path.parent.name: path.read_text().strip() for path in REVERSE_PATHS.glob("*/rp_filter")}
     if "1" in filters.values() and filters["all"] != "2":
-        wrong[REVERSE_PATHS / "all/rp_filter"] = "2"
+        unmet[REVERSE_PATHS / "all/rp_filter"] = "2"
     entries = json.loads(MEMBERS.read_text()).get("conntrack_entries", 0)
     if CONNTRACK.exists() and int(CONNTRACK.read_text()) < entries:
-        wrong[CONNTRACK] = str(entries)
-    return wrong
+        unmet[CONNTRACK] = str(entries)
+    return unmet
 
 
-def lay() -> None:
+def install_rules() -> None:
     nft("--file", str(RULES))  # it loads conntrack, which has a setting
-    for path, value in wrong_settings().items():
+    for path, value in unmet_sysctls().items():
         try:
             path.write_text(value)
         except OSError as error:
@@ -213,9 +213,9 @@ def keep_addresses() -> None:
 
 
 def missing() -> list[str]:
-    """Describes each rule or setting of `lay` that is missing."""
+    """Describes each rule or setting of `install_rules` that is missing."""
     problems = [
-        f"{path} is {path.read_text().strip()}, not {value}" for path, value in wrong_settings().items()
+        f"{path} is {path.read_text().strip()}, not {value}" for path, value in unmet_sysctls().items()
     ]
     if not nft("list", "table", *TABLE, check=False):
         problems.append("the nftables rules are missing")
@@ -253,7 +253,7 @@ def keep(address: str, seconds: int) -> None:
 
 
 def carry(address: str, peer: str, seconds: int) -> None:
-    lay()  # an interface that went down has taken its routes with it
+    install_rules()  # an interface that went down has taken its routes with it
     if address not in kept():
         # Delete stale entries from when this host last owned the address. They would match a client of the
         # old owner that reuses their ports. (conntrack exits with 1 if there are none.)
@@ -463,7 +463,7 @@ def a_name(text: str) -> str:
 
 
 COMMANDS: dict[str, tuple[Any, tuple[Any, ...]]] = {
-    "lay": (lay, ()),
+    "lay": (install_rules, ()),
     "tell": (print_state, ()),
     "connections": (print_connections, ()),
     "keep": (keep, (an_address, some_seconds)),

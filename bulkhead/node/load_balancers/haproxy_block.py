@@ -13,7 +13,13 @@ from pathlib import Path
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.files import replace
-from bulkhead.node.load_balancers.haproxy_socket import ADMIN_SOCKET, LateError, NotRunningError, ask, locked
+from bulkhead.node.load_balancers.haproxy_socket import (
+    ADMIN_SOCKET,
+    LateError,
+    NotRunningError,
+    locked,
+    send_command,
+)
 
 MAPS = Path("/etc/haproxy/maps")
 EXAMPLES = {"client": "203.0.113.0/24", "path": "/search/", "repository": "alice/huge"}
@@ -41,7 +47,7 @@ def parse(text: str) -> dict[str, str]:
 
 def command(text: str) -> str:
     """Run a command. Its response is empty or names the map's new version; anything else is an error."""
-    response = ask(ADMIN_SOCKET, text).strip()
+    response = send_command(ADMIN_SOCKET, text).strip()
     if response and not response.startswith("New version created:"):
         raise Refusal(f"HAProxy refused `{text}`: {response}")
     return response

@@ -28,10 +28,10 @@ from bulkhead.node.load_balancers.haproxy_socket import (
     NotRunningError,
     Server,
     State,
-    ask,
     locked,
     parse,
     read_all,
+    send_command,
 )
 from bulkhead.node.processes import capture
 from bulkhead.node.tls import client_context
@@ -84,7 +84,7 @@ NOT_CHECKED = {
 
 # If the other load balancer is dead, a start waits this long.
 PEER_CONNECT_SECONDS = 1.0
-PEER_ANSWER_SECONDS = 2.0
+PEER_TIMEOUT_SECONDS = 2.0
 
 
 def render(state: State) -> str:
@@ -206,11 +206,11 @@ def chosen(state: State, names: Iterable[str]) -> list[str]:
     return list(dict.fromkeys(resolved))
 
 
-def ask_peer(peer: dict[str, Any], settings: dict[str, Any]) -> State:
+def query_peer(peer: dict[str, Any], settings: dict[str, Any]) -> State:
     """Query the other load balancer's read-only runtime API."""
     context = client_context(settings["authority"], (settings["certificate"], settings["key"]))
     address = (peer["address"], peer["port"])
-    deadline = time.monotonic() + PEER_ANSWER_SECONDS
+    deadline = time.monotonic() + PEER_TIMEOUT_SECONDS
     with (
         socket.create_connection(address, timeout=PEER_CONNECT_SECONDS) as plain,
         context.wrap_socket(plain, server_hostname=peer["name"]) as connection,
@@ -220,11 +220,11 @@ def ask_peer(peer: dict[str, Any], settings: dict[str, Any]) -> State:
         return parse(read_all(connection))
 
 
-def first_answer(settings: dict[str, Any], ask_one: Callable[..., State] = ask_peer) -> tuple[State, str]:
+def first_response(settings: dict[str, Any], query: Callable[..., State] = query_peer) -> tuple[State, str]:
     """Return the state and the name of the first peer that responds."""
     for peer in settings["peers"]:
         try:
-            if state := ask_one(peer, settings):
+            if state := query(peer, settings):
                 return state, peer["name"]
         except (OSError, ValueError) as error:
             print(f"cannot read the marks of {peer['name']}: {error}", file=sys.stderr)
@@ -240,7 +240,7 @@ def start() -> None:
         except (OSError, ValueError, KeyError) as error:
             print(f"{STATE_FILE} cannot be read, so it counts as empty: {error}", file=sys.stderr)
             own = {}
-        peer, name = first_answer(settings)
+        peer, name = first_response(settings)
         state = for_start(own, peer, configured_ports(CONFIGURATION.read_text()), settings["start_down"])
         replace(STATE_FILE, render(state))
     marks = [f"{server} {mark_of(state[server])}" for server in state if mark_of(state[server]) != "ready"]
@@ -256,11 +256,11 @@ def reload() -> None:
     """Save the state and have the master start a new worker; return once it is serving."""
     with locked():
         try:
-            live = parse(ask(ADMIN_SOCKET, "show servers state"))
+            live = parse(send_command(ADMIN_SOCKET, "show servers state"))
             save(with_new_servers(live, configured_ports(CONFIGURATION.read_text())))
         except (LateError, NotRunningError) as error:
             print(f"{error}. It keeps the marks on disk.", file=sys.stderr)
-        response = ask(MASTER_SOCKET, "reload", seconds=60)
+        response = send_command(MASTER_SOCKET, "reload", seconds=60)
     if "Success=1" not in response:
         raise Refusal(f"HAProxy did not load the new configuration and keeps the old one.\n{response}")
 
@@ -280,12 +280,12 @@ def change(mark: str, names: list[str]) -> None:
             selected = chosen(state, names)
             # HAProxy would use a preferred server even while it is drained.
             for suffix, server in {(_suffix(name) or "", state[name]["srv_name"]) for name in selected}:
-                if f"<{server}>" in ask(ADMIN_SOCKET, f"get var {_variable('preferred', suffix)}"):
+                if f"<{server}>" in send_command(ADMIN_SOCKET, f"get var {_variable('preferred', suffix)}"):
                     _set_variable("preferred_until", suffix, "int(0)")
             for name in selected:
-                if response := ask(ADMIN_SOCKET, f"set server {name} state {mark}").strip():
+                if response := send_command(ADMIN_SOCKET, f"set server {name} state {mark}").strip():
                     raise Refusal(f"{name}: HAProxy refused {mark}: {response}")
-            state = parse(ask(ADMIN_SOCKET, "show servers state"))
+            state = parse(send_command(ADMIN_SOCKET, "show servers state"))
             save(state)
             if missed := [name for name in selected if mark_of(state[name]) != mark]:
                 raise Refusal(f"{', '.join(missed)}: HAProxy did not apply the mark {mark}.")
@@ -295,7 +295,7 @@ def change(mark: str, names: list[str]) -> None:
 def prefer(server: str, seconds: int) -> None:
     """Steer requests to a server (templates/haproxy/pools.cfg.j2). A reload forgets this."""
     with locked():
-        state = parse(ask(ADMIN_SOCKET, "show servers state"))
+        state = parse(send_command(ADMIN_SOCKET, "show servers state"))
         pools = [state[name] for name in chosen(state, [server]) if _suffix(name) == SUFFIX]
         if not pools or any(mark_of(member) != "ready" for member in pools):
             raise Refusal(f"{server} is drained, or is in no pool. See: haproxy-marks show")
@@ -315,7 +315,9 @@ def _variable(name: str, suffix: str) -> str:
 
 def _set_variable(name: str, suffix: str, expression: str) -> None:
     name = _variable(name, suffix)
-    if response := ask(ADMIN_SOCKET, f"experimental-mode on; set var {name} expr {expression}").strip():
+    if response := send_command(
+        ADMIN_SOCKET, f"experimental-mode on; set var {name} expr {expression}"
+    ).strip():
         raise Refusal(f"HAProxy refused to set {name}: {response}")
 
 
@@ -325,7 +327,7 @@ def wait_while_starting(seconds: float = 10) -> State:
     def is_starting(_error: Exception) -> bool:
         return capture(["systemctl", "is-active", "haproxy"]).stdout.strip() not in ("inactive", "failed")
 
-    show_state = partial(ask, ADMIN_SOCKET, "show servers state")
+    show_state = partial(send_command, ADMIN_SOCKET, "show servers state")
     return parse(retry(show_state, NotRunningError, seconds=seconds, poll_seconds=0.1, only_if=is_starting))
 
 
@@ -339,7 +341,7 @@ def show(state: State) -> None:
 def show_live() -> None:
     """Print the running HAProxy's marks, or what is on disk for its start."""
     try:
-        show(parse(ask(ADMIN_SOCKET, "show servers state")))
+        show(parse(send_command(ADMIN_SOCKET, "show servers state")))
     except NotRunningError as error:
         print(f"{error}. From disk:", file=sys.stderr)
         show(on_disk())

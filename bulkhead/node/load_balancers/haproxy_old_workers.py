@@ -19,8 +19,8 @@ from bulkhead.node.load_balancers.haproxy_socket import (
     LateError,
     NotRunningError,
     State,
-    ask,
     parse,
+    send_command,
 )
 
 SETTINGS = Path("/etc/haproxy/bulkhead.json")
@@ -50,18 +50,20 @@ def sessions(shown: str, servers: Collection[str]) -> list[str]:
 
 def end_sessions(worker: str, servers: Collection[str]) -> None:
     """Close them one at a time: a worker that is stopping refuses `shutdown sessions server`."""
-    for session in sessions(ask(MASTER_SOCKET, f"@!{worker} show sess"), servers):
-        ask(MASTER_SOCKET, f"@!{worker} shutdown session {session}")
+    for session in sessions(send_command(MASTER_SOCKET, f"@!{worker} show sess"), servers):
+        send_command(MASTER_SOCKET, f"@!{worker} shutdown session {session}")
 
 
 def _lost(pools: Collection[str]) -> set[str]:
-    servers = down(parse(ask(ADMIN_SOCKET, "show servers state")), pools)
-    return set(servers) - set(ask(ADMIN_SOCKET, "show stalled").split())  # roles/haproxy/files/failover.lua
+    servers = down(parse(send_command(ADMIN_SOCKET, "show servers state")), pools)
+    return set(servers) - set(
+        send_command(ADMIN_SOCKET, "show stalled").split()
+    )  # roles/haproxy/files/failover.lua
 
 
 def end_lost_sessions(pools: Collection[str]) -> bool:
     """Close sessions with members that are down; return whether there is still an old worker."""
-    workers = old_workers(ask(MASTER_SOCKET, "show proc"))
+    workers = old_workers(send_command(MASTER_SOCKET, "show proc"))
     if workers and (servers := _lost(pools)):
         for worker in workers:
             try:

@@ -24,7 +24,7 @@ class LateError(TimeoutError):
     """HAProxy is running but did not respond in time."""
 
 
-def ask(path: str, command: str, seconds: float = 10) -> str:
+def send_command(path: str, command: str, seconds: float = 10) -> str:
     """Send one command to an HAProxy socket and return the full response."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(seconds)

@@ -19,7 +19,7 @@ KEEPALIVED = "/usr/sbin/keepalived"  # not every user has its directory on PATH
 ROOM = Path("/run/keepalived")
 HOLD = ROOM / "hold"
 STATES = ("init", "backup", "master", "fault")
-PATIENCE_SECONDS = 10.0
+DEADLINE_SECONDS = 10.0
 PAUSE_SECONDS = 0.1
 
 
@@ -48,7 +48,7 @@ def held(name: str) -> bool:
 
 def main(arguments: list[str]) -> int:
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + DEADLINE_SECONDS
     while True:
         try:
             current = states(deadline)

@@ -53,12 +53,12 @@ def others(address: str, interface: str) -> set[bytes]:
                     frame = raw_socket.recv(2048)
                 except TimeoutError:
                     break
-                if answers(frame, target):
+                if is_reply_for(frame, target):
                     responders.add(frame[22:28])
     return responders - {own}
 
 
-def answers(frame: bytes, wanted: bytes) -> bool:
+def is_reply_for(frame: bytes, wanted: bytes) -> bool:
     return len(frame) >= 42 and frame[20:22] == REPLY.to_bytes(2, "big") and frame[28:32] == wanted
 
 

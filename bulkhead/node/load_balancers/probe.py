@@ -7,8 +7,7 @@ import pathlib
 import time
 from typing import Any
 
-from bulkhead.node.load_balancers.haproxy_socket import ADMIN_SOCKET
-from bulkhead.node.load_balancers.haproxy_socket import ask as ask_haproxy
+from bulkhead.node.load_balancers.haproxy_socket import ADMIN_SOCKET, send_command
 from bulkhead.node.probing import LIMIT, Settings, output
 
 HOLD = pathlib.Path("/run/keepalived/hold")
@@ -50,7 +49,7 @@ def acme(_settings: Settings) -> dict[str, dict[str, Any]]:
 
 def haproxy(_settings: Settings) -> dict[str, str]:
     commands = ("show info", "show stat", "show servers state")
-    return {command: ask_haproxy(ADMIN_SOCKET, command, LIMIT.seconds) for command in commands}
+    return {command: send_command(ADMIN_SOCKET, command, LIMIT.seconds) for command in commands}
 
 
 def alive(_settings: Settings) -> int:

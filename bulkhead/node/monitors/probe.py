@@ -7,7 +7,7 @@ import time
 import urllib.parse
 from typing import Any
 
-from bulkhead.node.probing import Settings, ask, fetch, output
+from bulkhead.node.probing import Settings, fetch, fetch_json, output
 
 
 def prometheus(settings: Settings) -> dict[str, Any]:
@@ -55,14 +55,14 @@ def failing_receivers_query(selector: str) -> str:
 
 
 def alertmanager(settings: Settings) -> dict[str, Any]:
-    status = ask(settings, 9093, "/api/v2/status")
+    status = fetch_json(settings, 9093, "/api/v2/status")
     return {
         "now": time.time(),
         "started": status["uptime"],
         "cluster": status["cluster"],
-        "receivers": ask(settings, 9093, "/api/v2/receivers"),
-        "heartbeats": len(ask(settings, 9093, "/api/v2/alerts?filter=alertname%3DHeartbeat")),
-        "silences": ask(settings, 9093, "/api/v2/silences"),
+        "receivers": fetch_json(settings, 9093, "/api/v2/receivers"),
+        "heartbeats": len(fetch_json(settings, 9093, "/api/v2/alerts?filter=alertname%3DHeartbeat")),
+        "silences": fetch_json(settings, 9093, "/api/v2/silences"),
     }
 
 

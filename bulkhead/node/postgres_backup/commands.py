@@ -63,7 +63,7 @@ def _cursor() -> Iterator[Any]:
 class LocalPostgres:
     """PostgreSQL on this host."""
 
-    leads = False
+    is_primary = False
     directory = Path()
     archived = 0.0  # every earlier change was sent, unless it was dropped
     waiting = 0  # WAL files to send
@@ -74,7 +74,7 @@ class LocalPostgres:
         with _cursor() as cursor:
             cursor.execute(STATE_QUERY)
             row = cursor.fetchone()
-        self.leads, directory, oldest, self.waiting, timeout, self.system_id, self.was_backed_up = row
+        self.is_primary, directory, oldest, self.waiting, timeout, self.system_id, self.was_backed_up = row
         self.directory = Path(directory)
         # A WAL file is sent when it is full, or when its first change is `timeout` old.
         self.archived = float(oldest or time.time()) - timeout
@@ -95,7 +95,7 @@ class Round:
     def publish(self) -> None:
         state = {
             "at": time.time(),
-            "leads": self._member.leads,
+            "leads": self._member.is_primary,
             "waiting": self._member.waiting,
             "repositories": self._states,
         }
@@ -131,9 +131,9 @@ class Round:
             print(f"Starting a backup to {repository.name}: {kind}", flush=True)
             status["running"] = {"kind": kind, "since": time.time()}
             refresh()
-            expires = self._options.what != BEFORE_RESTORE
+            expires = self._options.action != BEFORE_RESTORE
             earlier = [backup for database in databases[:-1] for backup in database.backups]
-            if self._options.what == "due":  # first, because the backup may not fit otherwise
+            if self._options.action == "due":  # first, because the backup may not fit otherwise
                 repository.make_room(backups, earlier, self._options.min_kept_days)
             repository.back_up(
                 kind,
@@ -177,11 +177,11 @@ class Round:
     def _starts_over(self) -> bool:
         """Whether all earlier backups are gone. An operator who asks for a backup has noticed that."""
         is_empty = not any(status["backups"] for status in self._states.values())
-        return self._options.what == "due" and self._member.was_backed_up and is_empty
+        return self._options.action == "due" and self._member.was_backed_up and is_empty
 
     def _kind(self, backups: list[Backup], lost: int | None) -> Kind | None:
-        if self._options.what != "due":
-            return "full" if self._options.what == "full" or not backups else "incr"
+        if self._options.action != "due":
+            return "full" if self._options.action == "full" or not backups else "incr"
         if lost:
             return "full"
         due = last_due(time.time(), self._options.hour, self._options.stanza)
@@ -200,7 +200,7 @@ def _is_settled(state: dict[str, Any], member: LocalPostgres, names: list[str]) 
     repositories = state.get("repositories", {})
     return (
         0 <= time.time() - state.get("at", 0) < ROUND_SECONDS
-        and state["leads"] == member.leads
+        and state["leads"] == member.is_primary
         and max(member.waiting, state["waiting"]) <= 1  # a gap shows only once later WAL has arrived
         and list(repositories) == names
         and all(status["backups"] and not status["error"] for status in repositories.values())
@@ -209,7 +209,7 @@ def _is_settled(state: dict[str, Any], member: LocalPostgres, names: list[str]) 
 
 def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="postgres-backup", description=__doc__)
-    parser.add_argument("what", choices=("due", "tick", "full", "incr", BEFORE_RESTORE))
+    parser.add_argument("action", choices=("due", "tick", "full", "incr", BEFORE_RESTORE))
     parser.add_argument("--stanza", required=True)
     parser.add_argument("--repository", action="append", required=True, help="name of a host or a bucket")
     parser.add_argument("--hour", type=int, required=True)
@@ -217,10 +217,10 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--kept-days", type=int, default=35)
     parser.add_argument("--min-kept-days", type=int, default=7, help="while a repository is short of space")
     options = parser.parse_args(arguments)
-    is_tick = options.what == "tick"
+    is_tick = options.action == "tick"
     if is_tick:
-        options.what = "due"
-    is_due = options.what == "due"
+        options.action = "due"
+    is_due = options.action == "due"
     with LOCK.open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | (fcntl.LOCK_NB if is_tick else 0))
@@ -234,7 +234,7 @@ def main(arguments: list[str]) -> int:
         if is_tick and _is_settled(_last_state(), member, options.repository):
             return 0
         backup_round = Round(member, options)
-        if not member.leads:
+        if not member.is_primary:
             backup_round.publish()
             return 0 if is_due else _refuse("this member is not the primary, so it takes no backup")
         succeeded = [

@@ -21,7 +21,7 @@ PGBACKREST = "/usr/bin/pgbackrest"
 SETTINGS = Path("/etc/pgbackrest/pgbackrest.conf")
 NAMES = SETTINGS.with_name("repositories")  # one on each line, in the order of their numbers
 # pgBackRest gives up on a repository after a minute without a response.
-ANSWER_SECONDS = 100
+RESPONSE_SECONDS = 100
 # A shorter timeout if there is another repository to use instead.
 IMPATIENT = "--io-timeout=10"
 CONNECT_SECONDS = 4
@@ -45,7 +45,7 @@ def reason(printed: str) -> str:
     return " ".join(" ".join([first, *(rest[:1] if first.endswith(":") else [])]).split())
 
 
-def _run(*command: str, seconds: float | None = ANSWER_SECONDS, good: tuple[int, ...] = (0,)) -> str:
+def _run(*command: str, seconds: float | None = RESPONSE_SECONDS, good: tuple[int, ...] = (0,)) -> str:
     try:
         result = capture(command, timeout=seconds)
     except subprocess.TimeoutExpired:
@@ -92,7 +92,7 @@ class Repository:
             retry(
                 lambda: _run(PGBACKREST, f"--config={file.name}", f"--stanza={self.stanza}", *arguments),
                 BackupError,
-                seconds=ANSWER_SECONDS,
+                seconds=RESPONSE_SECONDS,
                 poll_seconds=LOCK_POLL_SECONDS,
                 only_if=lambda error: LOCKED in str(error),  # pgBackRest cannot wait for a lock
             )

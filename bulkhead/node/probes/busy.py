@@ -10,7 +10,7 @@ import pathlib
 import time
 from typing import Any
 
-from bulkhead.node.load_balancers.haproxy_socket import ask as ask_haproxy
+from bulkhead.node.load_balancers.haproxy_socket import send_command
 from bulkhead.node.processes import capture
 
 QUEUE = "queue:"  # prefix of the request queue's back ends
@@ -48,7 +48,7 @@ def is_moving(pool: str, lines: list[dict[str, Any]]) -> bool:
 
 
 def waiting(socket: pathlib.Path = QUEUE_SOCKET) -> dict[str, int]:
-    statistics = ask_haproxy(str(socket), "show stat", 1)
+    statistics = send_command(str(socket), "show stat", 1)
     rows = csv.DictReader(statistics.removeprefix("# ").splitlines())
     counts = {row["pxname"]: int(row["qcur"]) for row in rows if row["svname"] == "BACKEND"}
     return {

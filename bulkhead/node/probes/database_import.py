@@ -15,7 +15,7 @@ from psycopg2.extensions import parse_dsn
 
 from bulkhead.node.database_import.compare import compare
 from bulkhead.node.database_import.finish import finish, tidy
-from bulkhead.node.database_import.look import inspect, progress
+from bulkhead.node.database_import.inspection import inspect, progress
 from bulkhead.node.database_import.objects import FORWARD
 from bulkhead.node.database_import.pair import CONNECT_SECONDS, OURS, Late, Refused, Side, caught_up
 from bulkhead.node.database_import.schema import require_same_schema

@@ -14,7 +14,7 @@ from bulkhead.node.etcd_gateway import EtcdError, Gateway
 
 PORT = 2379
 AUTHORITY = "/etc/bulkhead/pki/ca.crt"
-ANSWER_SECONDS = 5
+RESPONSE_SECONDS = 5
 USER = "operator"
 SILENT = 4
 
@@ -24,7 +24,7 @@ def main(settings: dict[str, Any]) -> None:
     responses = []
     lease = ""
     try:
-        gateway = Gateway(f"{request['node_address']}:{PORT}", AUTHORITY, ANSWER_SECONDS)
+        gateway = Gateway(f"{request['node_address']}:{PORT}", AUTHORITY, RESPONSE_SECONDS)
         gateway.sign_in(settings.get("user", USER), *settings["passwords"])
         for path, body in request["calls"]:
             text = json.dumps(body).replace("$LEASE", lease)

@@ -33,7 +33,7 @@ def visit(order: dict[str, Any], url: str, port: int) -> list[Any]:
     return [page.url, page.status, page.problem]
 
 
-def ask(order: dict[str, Any], port: int, path: str) -> list[Any]:
+def probe(order: dict[str, Any], port: int, path: str) -> list[Any]:
     connection = connect(order, port)
     started = time.monotonic()
     try:
@@ -53,4 +53,6 @@ def main(_request: object) -> None:
         print(json.dumps({url: visit(given, url, port) for url, port in given["pages"].items()}))
         return
     deadline = time.monotonic() + given.get("seconds", float("inf"))
-    print(json.dumps([ask(given, port, path) for port, path in given["asks"] if time.monotonic() < deadline]))
+    print(
+        json.dumps([probe(given, port, path) for port, path in given["asks"] if time.monotonic() < deadline])
+    )

@@ -3,13 +3,13 @@
 import json
 import sys
 
-from bulkhead.node.load_balancers.haproxy_socket import ADMIN_SOCKET, ask
+from bulkhead.node.load_balancers.haproxy_socket import ADMIN_SOCKET, send_command
 
 TIMEOUT_SECONDS = 5
 
 
 def main(_request: object) -> None:
     try:
-        print(json.dumps([ask(ADMIN_SOCKET, command, TIMEOUT_SECONDS) for command in sys.argv[1:]]))
+        print(json.dumps([send_command(ADMIN_SOCKET, command, TIMEOUT_SECONDS) for command in sys.argv[1:]]))
     except OSError as error:
         sys.exit(str(error))

@@ -43,7 +43,7 @@ def request(patroni: Patroni, candidate: str) -> io.FileIO:
     if os.fork() == 0:
         os.closerange(0, 3)  # SSH would wait for these streams
         try:
-            patroni.ask("/switchover", {"leader": patroni.name, "candidate": candidate})
+            patroni.request("/switchover", {"leader": patroni.name, "candidate": candidate})
         except TimeoutError:
             pass  # the switchover continues, for example during a long checkpoint
         except OSError as error:
@@ -56,7 +56,7 @@ def request(patroni: Patroni, candidate: str) -> io.FileIO:
 def restart(patroni: Patroni) -> io.BytesIO:
     """Like request(), but waits for the response, because this member is also the primary before."""
     try:
-        patroni.ask("/restart", {"role": "primary"})
+        patroni.request("/restart", {"role": "primary"})
     except TimeoutError:
         pass  # the restart continues
     except OSError as error:
@@ -66,7 +66,7 @@ def restart(patroni: Patroni) -> io.BytesIO:
 
 def switch(candidate: str, seconds: float) -> str:
     patroni = Patroni(yaml.safe_load(SETTINGS.read_text()))
-    members = {member["name"]: member for member in patroni.ask("/cluster")["members"]}
+    members = {member["name"]: member for member in patroni.request("/cluster")["members"]}
     if candidate not in members:
         return "it is no longer in the cluster"
     let_work_finish()

@@ -35,7 +35,7 @@ def drain(node: ApplicationHost, who: str) -> None:
     wait_for_runs(busy, started)
 
 
-def stop(stopping: Mapping[str, Service], began: float) -> None:
+def stop(stopping: Mapping[str, Service], started: float) -> None:
     systemd.systemctl("stop", "--no-block", *stopping)
     waiting = dict(stopping)
     while waiting:
@@ -43,9 +43,9 @@ def stop(stopping: Mapping[str, Service], began: float) -> None:
         for unit, service in list(waiting.items()):
             if properties[unit]["ActiveState"] in ("inactive", "failed"):
                 del waiting[unit]
-                outcome = ended(properties[unit]["Result"], service)
-                print(f"{unit}: {outcome} after {time.monotonic() - began:.0f} s", flush=True)
-            elif time.monotonic() - began > service.drain_deadline_seconds + MARGIN_SECONDS:
+                outcome = describe_result(properties[unit]["Result"], service)
+                print(f"{unit}: {outcome} after {time.monotonic() - started:.0f} s", flush=True)
+            elif time.monotonic() - started > service.drain_deadline_seconds + MARGIN_SECONDS:
                 raise Refusal(
                     f"{unit} did not stop at its deadline; see: systemctl status {unit}. "
                     "The host stays drained"
@@ -55,15 +55,15 @@ def stop(stopping: Mapping[str, Service], began: float) -> None:
     systemd.systemctl("reset-failed", *stopping, check=False)
 
 
-def wait_for_runs(busy: Sequence[Timer], began: float) -> None:
+def wait_for_runs(busy: Sequence[Timer], started: float) -> None:
     """Waits for running timers. Each is bounded by its time limit."""
     waiting = list(busy)
     while waiting:
         still_running = timers.running(waiting)
         for timer in waiting:
             if timer not in still_running:
-                print(f"{timer.service}: finished after {time.monotonic() - began:.0f} s", flush=True)
-            elif time.monotonic() - began > timer.timeout_seconds + MARGIN_SECONDS:
+                print(f"{timer.service}: finished after {time.monotonic() - started:.0f} s", flush=True)
+            elif time.monotonic() - started > timer.timeout_seconds + MARGIN_SECONDS:
                 raise Refusal(
                     f"{timer.service} did not stop at its time limit; see: systemctl status {timer.service}. "
                     "The host stays drained"
@@ -73,7 +73,7 @@ def wait_for_runs(busy: Sequence[Timer], began: float) -> None:
             time.sleep(systemd.POLL_SECONDS)  # polling interval
 
 
-def ended(result: str, service: Service) -> str:
+def describe_result(result: str, service: Service) -> str:
     if result == "timeout":
         tasks = ", with its running tasks," if service.kind == "queues" else ""
         return f"killed at its deadline{tasks}"

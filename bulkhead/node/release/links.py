@@ -13,7 +13,7 @@ from bulkhead.node.release.host import ApplicationHost
 VOLUME_SECONDS = 10  # the target may be on an unresponsive file server
 
 
-def make(node: ApplicationHost, tree: pathlib.Path) -> None:
+def create(node: ApplicationHost, tree: pathlib.Path) -> None:
     for directory, target in node.links.items():
         link = tree / "app" / directory
         if not (link.is_symlink() and os.readlink(link) == target):

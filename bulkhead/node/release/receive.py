@@ -81,7 +81,7 @@ def _install(node: ApplicationHost, tree: pathlib.Path, sha256: str, sizes: Mapp
     require_inside(tree.parent, release)
     require_for_this_host(node, release, tree)
     static.require(node, release, tree)
-    links.make(node, tree)
+    links.create(node, tree)
     files.replace(tree / layers.INDEX, json.dumps(sizes))
     files.replace(tree / "received.json", json.dumps({"sha256": sha256, "received": time.time()}))
     subprocess.run(["sync", "--file-system", tree], check=True)

@@ -23,13 +23,13 @@ from bulkhead.node.schema.gate import Gate
 from bulkhead.node.schema.plan import UNKNOWN, SchemaPlan
 
 SHAPE = "models.json"  # in a release: the cached description of its models
-ANSWER_SECONDS = 300
+RESPONSE_SECONDS = 300
 START_SECONDS = 30  # await_gate waits this long for `migrate` to start
 GRACE_SECONDS = 3  # and this long before it believes a result that is older than itself
 _LOAD = "import json, sys; from sitecustomize import load; loader = load('app_check.loader')\n"
-ANSWER = _LOAD + (
+RESPOND = _LOAD + (
     "request = json.load(sys.stdin)\n"
-    "loader.print_and_exit(lambda: loader.load(sys.argv[1]) and load('schema.commands').answer(request))"
+    "loader.print_and_exit(lambda: loader.load(sys.argv[1]) and load('schema.commands').respond(request))"
 )
 REVERSE = _LOAD + (
     "loader.load(sys.argv[1]) and load('schema.commands').reverse()\n"
@@ -56,10 +56,10 @@ def analyse(
         reason = "the migrate command runs no Django migration" if node.migrate else "`migrate` is not set"
         return SchemaPlan(UNKNOWN, [reason])
     request = {"action": "analyse", "migrates": migrates, **_shapes(node, release, entry, running)}
-    answer = _ask(node, release, entry, request, application.as_application(node, release, own=own))
-    if not answer:
+    response = _query(node, release, entry, request, application.as_application(node, release, own=own))
+    if not response:
         return SchemaPlan(UNKNOWN, ["this is not a Django project on PostgreSQL"])
-    return SchemaPlan(**answer["plan"])
+    return SchemaPlan(**response["plan"])
 
 
 def migrate(
@@ -73,7 +73,7 @@ def migrate(
     accept_loss: bool,
 ) -> None:
     """Does what `analyse` has planned. With `paused`, it waits for `open_gate` before its first change."""
-    with _attended(node) as door:
+    with _attended(node) as files:
         command = node.migrate if migrates else ["python", "-c", REVERSE, entry]
         if not command:
             return
@@ -81,20 +81,20 @@ def migrate(
         cached = _cached(node, release, options)
         # For whatever else the command does. A query that waits for a lock blocks every request behind it.
         options["env"] = {"PGOPTIONS": "-c lock_timeout=10s", **application.hooked(options["env"])}
-        options["env"][gate.VARIABLE] = str(door.directory)
+        options["env"][gate.VARIABLE] = str(files.directory)
         seconds = node.migrate_deadline_seconds
         is_django = not migrates or may_migrate(command)
         request = {"migrates": migrates, "paused": paused, "accept_loss": accept_loss, **cached}
         shapes = _shapes(node, release, entry, running if is_django else ())
         # It gives up a little earlier, to name the session that blocks it.
         deadline = time.time() + max(seconds - 10, seconds * 0.7)
-        replace(door.request, json.dumps({**request, **shapes, "deadline": deadline}), 0o644)
-        replace(door.progress, "", 0o660, options.get("group"))
+        replace(files.request, json.dumps({**request, **shapes, "deadline": deadline}), 0o644)
+        replace(files.progress, "", 0o660, options.get("group"))
         started = time.time()
 
         def clock_start() -> float:
             """The wait for the pause does not shorten the migration's time."""
-            return door.decision.stat().st_mtime if door.decision.exists() else started
+            return files.decision.stat().st_mtime if files.decision.exists() else started
 
         label = " ".join(command) if migrates else "the change of the schema"
         try:
@@ -102,25 +102,25 @@ def migrate(
                 node, command, options, f"{label} of release {release}", "no host was switched", clock_start
             )
         finally:
-            if gate.read(door.decision) == gate.ABORT:
+            if gate.read(files.decision) == gate.ABORT:
                 raise Refusal("the pause was cancelled, so no migration was applied")
-        if migrates and is_django and not gate.read(door.progress):
+        if migrates and is_django and not gate.read(files.progress):
             print(f"Bulkhead saw no Django migration in `{label}`. A script must pass on PYTHONPATH.")
 
 
 def await_gate(node: ApplicationHost) -> None:
     """Returns when the paused migration waits, or has succeeded without waiting."""
-    door, called = _gate(node), time.time()
+    files, called = _gate(node), time.time()
     has_started = False
     while True:
         waited = time.time() - called
-        if door.is_attended():
+        if files.is_attended():
             has_started = True
-            if gate.read(door.progress) == gate.WAITING:
+            if gate.read(files.progress) == gate.WAITING:
                 return
-        elif (result := gate.read(door.result)) and (has_started or waited > GRACE_SECONDS):
-            is_recent = door.result.stat().st_mtime > called - START_SECONDS
-            door.result.unlink()
+        elif (result := gate.read(files.result)) and (has_started or waited > GRACE_SECONDS):
+            is_recent = files.result.stat().st_mtime > called - START_SECONDS
+            files.result.unlink()
             if is_recent and result == gate.SUCCEEDED:
                 return
             if is_recent:
@@ -153,8 +153,8 @@ def clean_up(
     """
     request = {"action": "clean_up", "dry_run": dry_run, "accept_loss": accept_loss}
     options = application.as_application(node, release)
-    answer = _ask(node, release, entry, request | _shapes(node, release, entry, keep), options)
-    return list(answer["lines"]) if answer else []
+    response = _query(node, release, entry, request | _shapes(node, release, entry, keep), options)
+    return list(response["lines"]) if response else []
 
 
 def may_migrate(command: Sequence[str]) -> bool:
@@ -168,8 +168,10 @@ def _shapes(node: ApplicationHost, release: str, entry: str, others: Sequence[st
     for other in sorted(set(others) - {release}):
         try:
             options = application.as_application(node, other, staged=False)
-            answer = _cached(node, other, options) or _ask(node, other, entry, {"action": "shape"}, options)
-            shapes.append(answer.get("shape"))
+            response = _cached(node, other, options) or _query(
+                node, other, entry, {"action": "shape"}, options
+            )
+            shapes.append(response.get("shape"))
         except Refusal:
             shapes.append(None)
     return {"others": shapes, "with_own": release in others}
@@ -188,37 +190,37 @@ def _cached(node: ApplicationHost, release: str, options: Mapping[str, Any]) -> 
     return {}
 
 
-def _ask(
+def _query(
     node: ApplicationHost, release: str, entry: str, request: Mapping[str, Any], options: Mapping[str, Any]
 ) -> dict[str, Any]:
     """The response of node/schema/commands.py. Empty unless this is a Django project on PostgreSQL."""
     cached = _cached(node, release, options)
     try:
         result = subprocess.run(
-            ["python", "-c", ANSWER, entry],
+            ["python", "-c", RESPOND, entry],
             **{**options, "env": application.hooked(options["env"])},
             input=json.dumps({**request, **cached}),
             capture_output=True,
             text=True,
             errors="replace",
-            timeout=ANSWER_SECONDS,
+            timeout=RESPONSE_SECONDS,
             check=False,
         )
     except (subprocess.TimeoutExpired, OSError) as error:
-        reason = getattr(error, "strerror", f"no result within {ANSWER_SECONDS} s")
+        reason = getattr(error, "strerror", f"no result within {RESPONSE_SECONDS} s")
         raise Refusal(f"release {release} could not inspect the database's schema: {reason}") from None
     if result.returncode:
         sys.stderr.write(result.stderr)
         raise Refusal(f"release {release} could not inspect the database's schema, see above")
     # The application may print while Python starts.
-    answer: dict[str, Any] = json.loads(result.stdout.splitlines()[-1]) or {}
-    if "error" in answer:
-        raise Refusal(answer["error"])
-    if answer and not cached:
+    response: dict[str, Any] = json.loads(result.stdout.splitlines()[-1]) or {}
+    if "error" in response:
+        raise Refusal(response["error"])
+    if response and not cached:
         with contextlib.suppress(OSError):  # a full disk must not stop a rollback
-            content = json.dumps({"digest": _digest(options), "shape": answer["shape"]})
+            content = json.dumps({"digest": _digest(options), "shape": response["shape"]})
             replace(node.releases / release / SHAPE, content, 0o600)
-    return answer
+    return response
 
 
 def _gate(node: ApplicationHost) -> Gate:
@@ -227,9 +229,9 @@ def _gate(node: ApplicationHost) -> Gate:
 
 def _decide(node: ApplicationHost, decision: str) -> None:
     """The first decision stands."""
-    door = _gate(node)
-    if door.is_attended():
-        with contextlib.suppress(FileExistsError), door.decision.open("x") as file:
+    files = _gate(node)
+    if files.is_attended():
+        with contextlib.suppress(FileExistsError), files.decision.open("x") as file:
             os.fchmod(file.fileno(), 0o644)
             file.write(decision)
 
@@ -237,23 +239,23 @@ def _decide(node: ApplicationHost, decision: str) -> None:
 @contextlib.contextmanager
 def _attended(node: ApplicationHost) -> Iterator[Gate]:
     """Holds the gate for one migration, and leaves its result for `await_gate`."""
-    door = _gate(node)
-    door.directory.mkdir(parents=True, exist_ok=True)
-    door.directory.chmod(0o755)
-    if door.is_attended():
+    files = _gate(node)
+    files.directory.mkdir(parents=True, exist_ok=True)
+    files.directory.chmod(0o755)
+    if files.is_attended():
         raise Busy("another migration is running on this host; wait until it finishes")
-    for file in (door.progress, door.decision, door.result):
+    for file in (files.progress, files.decision, files.result):
         file.unlink(missing_ok=True)
-    with door.lock.open("w") as lock:
-        door.lock.chmod(0o644)
+    with files.lock.open("w") as lock:
+        files.lock.chmod(0o644)
         fcntl.flock(lock, fcntl.LOCK_EX)
         result = "the migration failed"
         try:
-            yield door
+            yield files
             result = gate.SUCCEEDED
         except Refusal as refusal:
             result = str(refusal)
             raise
         finally:
-            if not door.decision.exists():
-                replace(door.result, result, 0o644)
+            if not files.decision.exists():
+                replace(files.result, result, 0o644)

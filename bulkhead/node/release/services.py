@@ -47,14 +47,14 @@ class Service:
     def unit(self, release: str) -> str:
         return f"{self.prefix}@{release}.service"
 
-    def ask_ready(self, _release: str, properties: systemd.Properties) -> tuple[bool, str]:
+    def check_ready(self, _release: str, properties: systemd.Properties) -> tuple[bool, str]:
         """Whether it is ready, and why not. It notifies systemd; a queue's worker does so once it is
         connected."""
         status = properties["StatusText"] or "it has sent no status yet"
         state = properties["ActiveState"]
         return state == "active", f"{state}/{properties['SubState']}: {status}"
 
-    def ask_loaded(self, release: str, _properties: systemd.Properties) -> tuple[bool, str]:
+    def check_loaded(self, release: str, _properties: systemd.Properties) -> tuple[bool, str]:
         """Whether a pool has imported the application."""
         return pathlib.Path(f"{self.runtime}@{release}/{LOADED}").exists(), "the application has not loaded"
 
@@ -75,10 +75,10 @@ class Pool(Service):
     part = POOLS
     has_gate = True
 
-    def ask_ready(self, release: str, properties: systemd.Properties) -> tuple[bool, str]:
+    def check_ready(self, release: str, properties: systemd.Properties) -> tuple[bool, str]:
         # Its socket also accepts connections while no process serves them, for example during a restart.
         if properties["ActiveState"] != "active":
-            return super().ask_ready(release, properties)
+            return super().check_ready(release, properties)
         # Most calls of this program need no HTTP, and importing it would dominate their run time.
         from bulkhead.node.application import readiness
 
@@ -132,12 +132,12 @@ class Single(Process):
     kind = "singles"
     competes = False
 
-    def ask_ready(self, release: str, properties: systemd.Properties) -> tuple[bool, str]:
+    def check_ready(self, release: str, properties: systemd.Properties) -> tuple[bool, str]:
         """Whether the command runs, here or on another host. It cannot run beside the previous release, so a
         switch checks again once that has stopped."""
         from bulkhead.node.application.process import RUNS, standby_behind  # which loads HTTP, as above
 
-        ready, detail = super().ask_ready(release, properties)
+        ready, detail = super().check_ready(release, properties)
         before = standby_behind(properties["StatusText"])
         if before:
             unit = self.unit(before)
@@ -170,8 +170,8 @@ def wait_ready(services: Iterable[Service], release: str, *, only_loaded: bool =
         properties = systemd.shown(units, "ActiveState", "SubState", "StatusText", "NRestarts")
         for service in list(waiting):
             unit = service.unit(release)
-            ask = service.ask_loaded if only_loaded else service.ask_ready
-            ready, detail = ask(release, properties[unit])
+            check = service.check_loaded if only_loaded else service.check_ready
+            ready, detail = check(release, properties[unit])
             if ready:
                 waiting.remove(service)
                 name = unit.removesuffix(".service").partition("-")[2]

@@ -55,7 +55,7 @@ def _is_installed(node: ApplicationHost, release: str, sha256: str) -> bool:
     if not record:
         return False
     if record["sha256"] == sha256:
-        links.make(node, node.releases / release)
+        links.create(node, node.releases / release)
         static.collect(node)  # if the first run was interrupted
         return True
     if release in {node.current, node.previous} | {used for _, used in running(node)}:

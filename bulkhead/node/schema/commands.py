@@ -22,7 +22,7 @@ from bulkhead.node.schema.shape import shapes
 CONNECT_SECONDS = 10
 
 
-def answer(request: Mapping[str, Any]) -> dict[str, Any] | None:
+def respond(request: Mapping[str, Any]) -> dict[str, Any] | None:
     """None unless the database is PostgreSQL."""
     if (connection := _connection()) is None:
         return None

@@ -89,13 +89,13 @@ def by_hand(executor: Any, migrate: Callable[[], Any]) -> Any:
 
 
 class Deploy:
-    def __init__(self, executor: Any, door: Gate) -> None:
-        self.executor, self.connection, self.door = executor, executor.connection, door
-        self.request = json.loads(door.request.read_text())
+    def __init__(self, executor: Any, files: Gate) -> None:
+        self.executor, self.connection, self.files = executor, executor.connection, files
+        self.request = json.loads(files.request.read_text())
         self.deadline: float = self.request["deadline"]
         self.apply = executor.apply_migration
-        if not gate.read(door.progress):
-            door.progress.write_text(gate.STARTED)
+        if not gate.read(files.progress):
+            files.progress.write_text(gate.STARTED)
 
     def run(self, migrations: Sequence[Any] | None, migrate: Callable[[], Any]) -> Any:
         connection, is_paused = self.connection, self.request["paused"]
@@ -116,7 +116,7 @@ class Deploy:
         retries = not is_paused and bool(analysis.running) and not analysis.rehearsal.data_steps
         self.waiter = locks.Waiter(connection, analysis.locked_tables, self.deadline, retries=retries)
         if plan.way != READY and is_paused:
-            if gate.read(self.door.decision) != gate.OPEN:
+            if gate.read(self.files.decision) != gate.OPEN:
                 self.waiter.await_strangers(STRANGER_SECONDS)
             self.await_pause()
             if not self.request["accept_loss"]:  # the site has been writing since
@@ -150,8 +150,8 @@ class Deploy:
             raise Refusal(f"{losses[0]}; nothing was changed; to accept that, add --accept-data-loss")
 
     def await_pause(self) -> None:
-        self.door.progress.write_text(gate.WAITING)
-        while not (decision := gate.read(self.door.decision)) and self.door.is_attended():
+        self.files.progress.write_text(gate.WAITING)
+        while not (decision := gate.read(self.files.decision)) and self.files.is_attended():
             time.sleep(gate.POLL_SECONDS)
         if decision != gate.OPEN:
             raise Refusal("the pause was cancelled, so no migration was applied")

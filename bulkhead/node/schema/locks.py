@@ -59,9 +59,11 @@ def end_other_sessions(connection: Any) -> None:
         f"FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid() AND {_OURS}"
     )
     clients = f"{others} AND backend_type = 'client backend'"
-    ended = [row[0] for row in _as_login(connection, f"SELECT pid, pg_terminate_backend(pid) {clients}")]
+    terminated = [row[0] for row in _as_login(connection, f"SELECT pid, pg_terminate_backend(pid) {clients}")]
     deadline = time.time() + EXIT_SECONDS
-    while ended and query(connection, "SELECT 1 FROM pg_stat_activity WHERE pid = ANY(%s)", [ended]):
+    while terminated and query(
+        connection, "SELECT 1 FROM pg_stat_activity WHERE pid = ANY(%s)", [terminated]
+    ):
         if time.time() > deadline:  # it may still commit a write
             raise Refusal("a database session of the application did not end, so no migration was applied")
         time.sleep(0.01)

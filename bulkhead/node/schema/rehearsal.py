@@ -212,7 +212,7 @@ class Rehearsal(Base):  # type: ignore[misc]
             self._field_db_check(field, parameters)
             for field, parameters in zip((old, new), rest, strict=False)
         )
-        for is_new, what, cost in (
+        for is_new, addition, cost in (
             (old.null and not new.null, "NOT NULL", costs.REWRITE if new.has_default() else costs.SCAN),
             (
                 (new.unique and not old.unique) or new.primary_key != old.primary_key,
@@ -222,7 +222,7 @@ class Rehearsal(Base):  # type: ignore[misc]
             (len(set(checks)) > 1 and rest[1]["check"], "a check constraint", costs.SCAN),
         ):
             if is_new:
-                self._pause(is_used, f"adds {what} to {subject}")
+                self._pause(is_used, f"adds {addition} to {subject}")
                 self._cost(table, cost)
         if new.db_index and not new.unique and (old.unique or not old.db_index):
             self._cost(table, costs.INDEX)

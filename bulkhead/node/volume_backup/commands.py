@@ -39,16 +39,16 @@ def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(
         prog="volume-backup", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("what", type=_action)
+    parser.add_argument("action", type=_action)
     parser.add_argument("order", nargs="?")
     options = parser.parse_args(arguments)
     os.umask(0o027)
     try:
-        return _dispatch(options.what, options.order)
+        return _dispatch(options.action, options.order)
     except EXPECTED as error:
         print(error, file=sys.stderr)
         # A converge may move the backups to another host as a timer fires. The unit would stay failed.
-        has_moved = options.what in ("due", "missing", "drill") and not settings.FILE.exists()
+        has_moved = options.action in ("due", "missing", "drill") and not settings.FILE.exists()
         return 0 if has_moved else REFUSED
 
 

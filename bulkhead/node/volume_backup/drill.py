@@ -66,7 +66,7 @@ def _verify(settings: Settings, volume: Volume, store: Store, work: Path) -> tup
     for repository in repositories:
         size += _restore(restic, snapshot, repository.path, work, budget - size)
         if (work / repository.path).exists():
-            references.put_back(work, repository, snapshot.at)
+            references.reset(work, repository, snapshot.at)
             references.check(work, repository)
             count += 1
     if repositories and not count:

@@ -48,13 +48,13 @@ def expired(snapshots: Sequence[Snapshot], days: float) -> list[Snapshot]:
 
     `snapshots` are oldest first, and the period ends with the newest.
     """
-    newest, sound = snapshots[-1].at, good(snapshots)
-    start = max((snapshot.at for snapshot in sound if snapshot.at < newest - days * DAY_SECONDS), default=0)
+    newest, intact = snapshots[-1].at, good(snapshots)
+    start = max((snapshot.at for snapshot in intact if snapshot.at < newest - days * DAY_SECONDS), default=0)
     needed = [snapshot for snapshot in snapshots if snapshot.at >= start]
-    last_of_day = {(snapshot.at // DAY_SECONDS, snapshot in sound): snapshot for snapshot in needed}
+    last_of_day = {(snapshot.at // DAY_SECONDS, snapshot in intact): snapshot for snapshot in needed}
     kept = {*last_of_day.values(), needed[0]}
     kept |= {snapshot for snapshot in needed if snapshot.at >= newest - ALL_KEPT_DAYS * DAY_SECONDS}
     # The last state before a mass deletion. Without it, a suspect snapshot would also count as good.
-    parents = {snapshot.parent for snapshot in needed if snapshot.accepted or snapshot not in sound}
+    parents = {snapshot.parent for snapshot in needed if snapshot.accepted or snapshot not in intact}
     kept |= {snapshot for snapshot in needed if snapshot.accepted or snapshot.id in parents}
     return [snapshot for snapshot in snapshots if snapshot not in kept]

@@ -120,7 +120,7 @@ class UnsoundError(Exception):
     """A restored repository is damaged."""
 
 
-def put_back(top: Path, wanted: References, since: float) -> None:
+def reset(top: Path, wanted: References, since: float) -> None:
     """Resets a restored repository to these references. `since`: when they were read."""
     root = top / wanted.path
     if wanted.kind == GIT:

@@ -17,7 +17,7 @@ from bulkhead.node.volume_backup.settings import Store, Volume
 # Another command may hold the repository: a drill, or the weekly removal of old data.
 WAIT = "--retry-lock=30m"
 # restic itself tries for a quarter of an hour.
-ANSWER_SECONDS = 60
+RESPONSE_SECONDS = 60
 NO_REPOSITORY = 10
 NOT_ALL_FILES = 3
 # Not backed up: restored copies, and files of unfinished pushes.
@@ -129,14 +129,14 @@ class Restic:
 
     def prepare(self) -> None:
         """Creates the repository, and removes locks of programs that have died."""
-        result = self.run("cat", "config", accept=(0, NO_REPOSITORY), seconds=ANSWER_SECONDS)
+        result = self.run("cat", "config", accept=(0, NO_REPOSITORY), seconds=RESPONSE_SECONDS)
         if result.returncode == NO_REPOSITORY:
             self.run("init")
         self.run("unlock")
 
     def snapshots(self) -> list[Snapshot]:
         """Oldest first."""
-        result = self.run("snapshots", accept=(0, NO_REPOSITORY), seconds=ANSWER_SECONDS)
+        result = self.run("snapshots", accept=(0, NO_REPOSITORY), seconds=RESPONSE_SECONDS)
         entries = json.loads(result.stdout) if result.returncode == 0 else []
         return sorted((snapshot_of(entry) for entry in entries or ()), key=lambda entry: entry.at)
 

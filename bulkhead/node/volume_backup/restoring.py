@@ -87,7 +87,7 @@ def _is_intact(volume: Volume, snapshot: Snapshot) -> bool:
 
 
 def _restore(restic: Restic, chosen: list[Snapshot], volume: Volume, wanted: Order, target: Path) -> None:
-    _make_directory(volume, (target / wanted.path).parent if wanted.path else target)
+    _create_directory(volume, (target / wanted.path).parent if wanted.path else target)
     if not wanted.into:
         (volume.path / RESTORED).chmod(0o700)
     restored_any = False
@@ -110,7 +110,7 @@ def _restore(restic: Restic, chosen: list[Snapshot], volume: Volume, wanted: Ord
     )
 
 
-def _make_directory(volume: Volume, directory: Path) -> None:
+def _create_directory(volume: Volume, directory: Path) -> None:
     """Creates the directory and any missing parents, owned by the volume's owner."""
     missing = [path for path in (directory, *directory.parents) if not path.exists()]
     directory.mkdir(parents=True, exist_ok=True)
@@ -126,7 +126,7 @@ def _reset_references(restic: Restic, snapshots: list[Snapshot], path: str, targ
     for snapshot in snapshots:
         for repository in _references_in(restic, snapshot, path):
             if repository.path not in done and (target / repository.path).is_dir():
-                references.put_back(target, repository, snapshot.at)
+                references.reset(target, repository, snapshot.at)
                 done[repository.path] = repository
                 if len(done) % 100 == 1:
                     state.note(STATE, phase="references", repositories=len(done))
@@ -178,7 +178,7 @@ def place(settings: Settings, wanted: Order) -> str:
         conflicts = len(list(merge(restored, live)))
         return f"Restored the missing files of {live}. Kept {conflicts} existing files and directories."
     before = volume.path / RESTORED / f"{wanted.id}.before"
-    _make_directory(volume, live.parent)
+    _create_directory(volume, live.parent)
     if live.exists():
         live.rename(before)
     restored.rename(live)

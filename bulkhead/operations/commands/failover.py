@@ -23,7 +23,7 @@ def operate(
     connections: Connections,
     choose: Choose,
     *,
-    what: str | None = None,
+    target: str | None = None,
     drain_deadline: str | None = None,
     without_lock: str | None = None,
 ) -> None:
@@ -33,11 +33,11 @@ def operate(
         operation.say(f"{NO_VIPS} Nothing to do.")
         return
     require_vips(
-        operation.inventory, f"To send a host's clients elsewhere: bulkhead lb.drain {what or 'HOST'}"
+        operation.inventory, f"To send a host's clients elsewhere: bulkhead lb.drain {target or 'HOST'}"
     )
     with operation.locked(connections, without=without_lock, may_go_without=True) as actions:
         balancers = LoadBalancers(operation.inventory, connections, actions)
-        run(operation, balancers, choose, what=what, seconds=seconds)
+        run(operation, balancers, choose, target=target, seconds=seconds)
 
 
 def run(
@@ -45,7 +45,7 @@ def run(
     balancers: LoadBalancers,
     choose: Choose,
     *,
-    what: str | None = None,
+    target: str | None = None,
     seconds: int | None = None,
 ) -> None:
     """`seconds`: how long connections may take to finish; None for the defaults."""
@@ -53,7 +53,7 @@ def run(
     planned = plan(addresses, balancers, choose)
     moves, states = planned.moves, planned.states
     if not moves:
-        operation.has_nothing_to_do("Every virtual IP is already on its owner. Nothing to do.", host=what)
+        operation.has_nothing_to_do("Every virtual IP is already on its owner. Nothing to do.", host=target)
         return
     tolerated = checks.before(checks.Scope.of(moves), addresses, planned.nodes, states, balancers)
     operation.say("These virtual IPs move, one at a time:")
@@ -62,7 +62,7 @@ def run(
         operation.say(f"  {move}; open connections: {ports}; {_drain_policy(move.address, seconds)}")
     if not operation.confirm("Move them?"):
         return
-    with operation.record(host=what, moves=[str(move) for move in moves]) as record:
+    with operation.record(host=target, moves=[str(move) for move in moves]) as record:
         perform(moves, states, balancers, record, seconds=seconds)
         checks.after(f"Moved: {', '.join(map(str, moves))}.", addresses, balancers, tolerated)
 

@@ -20,30 +20,30 @@ LAST_LINES = 12
 SHORT_LINES = 3  # output up to this length is shown unchanged
 
 
-def failure(host: Host, what: str, answer: Result, *, action: str, hint: str = "") -> HostError:
+def failure(host: Host, summary: str, result: Result, *, action: str, hint: str = "") -> HostError:
     """Returns the error for `what`, such as "the build failed". `action` is part of the file's name."""
-    errors, output = answer.stderr.strip("\n"), answer.stdout.strip("\n")
+    errors, output = result.stderr.strip("\n"), result.stdout.strip("\n")
     lines = (errors or output or "it printed nothing").splitlines()
     cause = OWN.sub("", "\n".join(lines), count=1) if len(lines) <= SHORT_LINES else str(cause_of(lines))
     everything = f"{output}\n{errors}\n".lstrip("\n")
     if everything.count("\n") > SHORT_LINES and (file := _keep(host, action, everything)):
         cause += f"\n  Full output: {file}"
-    return HostError(host.name, f"{what}: {cause}", hint=hint)
+    return HostError(host.name, f"{summary}: {cause}", hint=hint)
 
 
-def build_failure(host: Host, what: str, log: str, *, action: str, hint: str) -> HostError:
+def build_failure(host: Host, summary: str, log: str, *, action: str, hint: str) -> HostError:
     """Like failure(), with the last lines of the step that failed, and then the cause."""
     lines = log.strip("\n").splitlines() or ["it printed nothing"]
     start = max((number for number, line in enumerate(lines) if OWN.match(line)), default=None)
     own = lines if start is None else lines[start:]
     output = own if start is None else [line[4:] for line in own if line.startswith("    ")]
     if not output:
-        return failure(host, what, Result("", "\n".join(own), 1), action=action, hint=hint)
+        return failure(host, summary, Result("", "\n".join(own), 1), action=action, hint=hint)
     step = "" if start is None else f": {OWN.sub('', own[0])}"
     last_line = next((line.strip() for line in reversed(output) if line.strip()), "")
     cause = find_cause("\n".join(own)) or Cause(last_line)
     fix = cause.fix or " ".join(line.strip() for line in own if start is not None and HINT.match(line))
-    message = [f"{what}{step}", *(f"    {line}" for line in output[-LAST_LINES:])]
+    message = [f"{summary}{step}", *(f"    {line}" for line in output[-LAST_LINES:])]
     if file := _keep(host, action, log):
         message.append(f"  Full output: {file}")
     return HostError(host.name, "\n".join([*message, f"  Cause: {Cause(cause.what, fix)}"]), hint=hint)

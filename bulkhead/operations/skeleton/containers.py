@@ -48,11 +48,11 @@ class Nodes:
 
     def kill(self, host: str) -> None:
         """Like a power cut."""
-        self.strike(host, "kill")
+        self.inject(host, "kill")
 
     def freeze(self, host: str) -> None:
         """Stops its processes; its kernel still responds."""
-        self.strike(host, "pause")
+        self.inject(host, "pause")
 
     def thaw(self, host: str) -> None:
         self._podman("unpause", self.container(host))
@@ -61,7 +61,7 @@ class Nodes:
         """The pid of the host's init process, as the controller sees it."""
         return self._podman("inspect", "--format={{.State.Pid}}", self.container(host)).strip()
 
-    def strike(self, host: str, verb: str) -> None:
+    def inject(self, host: str, verb: str) -> None:
         self.touched.add(host)
         retry_seconds = AGAIN_SECONDS if verb == "pause" else 0.0
         retry_until(

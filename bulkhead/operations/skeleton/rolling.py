@@ -83,7 +83,7 @@ def take_out(host: str, services: Sequence[Service], report: Report) -> None:
         service.leave(host, report)
 
 
-def put_back(host: str, services: Sequence[Service], report: Report) -> None:
+def return_to_service(host: str, services: Sequence[Service], report: Report) -> None:
     """Returns a host to all its tiers. Each is healthy before its clients follow."""
     for service in reversed(services_for(host, services)):
         service.rejoin(host, report)
@@ -165,7 +165,7 @@ class _Run:
         self._steps.step("return to service", host=host)
         self._out, self._changed = host, True
         self._plan.action.repair(host)
-        put_back(host, self._plan.services, self._report(host, claims))
+        return_to_service(host, self._plan.services, self._report(host, claims))
         self._out = None
 
     def _turn(self, host: str) -> None:
@@ -181,7 +181,7 @@ class _Run:
             if not self._stopping.is_set():
                 action.run(host, report)
                 self._finished(host)
-            put_back(host, services, report)
+            return_to_service(host, services, report)
         else:
             self._out = host
             try:

@@ -36,7 +36,7 @@ class Backups(Membership):
         with_backup = {
             repository.name
             for node in self.survey.nodes_of("databases")
-            if node.backups and node.backups.leads
+            if node.backups and node.backups.is_primary
             for repository in node.backups.repositories
             if repository.backups and not repository.error
         }

@@ -120,7 +120,7 @@ class CacheService(Service):
         return [name for name, member in self._caches.members(hosts).items() if member.in_sync]
 
     def _primaries(self, hosts: Iterable[str]) -> list[str]:
-        return [name for name, member in self._caches.members(hosts).items() if member.leads]
+        return [name for name, member in self._caches.members(hosts).items() if member.is_primary]
 
 
 class CacheMembership(Membership):

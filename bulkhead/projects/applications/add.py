@@ -123,7 +123,7 @@ def _write(files: Mapping[Path, str], vault: Path, *, is_lab: bool) -> None:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content.encode())
         os.environ.update(places.ansible_environment())
-        secrets.make(vault, vault=not is_lab)
+        secrets.generate(vault, vault=not is_lab)
     except OSError as error:
         raise SettingsError(f"Cannot write {error.filename}: {error.strerror}.") from None
 

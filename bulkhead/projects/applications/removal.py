@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
-from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.connections import Connections, require_all
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
 from bulkhead.config import applications, uploads
@@ -85,7 +85,7 @@ def _require_stopped(inventory: Inventory, connections: Connections, name: str) 
     command = f"grep -ls maintenance-{name}[.]map /etc/haproxy/haproxy.cfg; {stop}"
     results = connections.map_hosts(inventory.everyone.values(), lambda host: connections.run(host, command))
     if any(
-        result.stdout for result in answers_of(results, doing=f"Checking that {name} is stopped").values()
+        result.stdout for result in require_all(results, activity=f"Checking that {name} is stopped").values()
     ):
         raise refusal
 

@@ -40,7 +40,7 @@ def _extras(words: list[str], pyproject: Mapping[str, Any]) -> list[str] | None:
         after(words, "uv|pdm", "sync", "export", "install"),
         poetry := after(words, "poetry", "install", "sync", "export"),
     )
-    if (arguments := next((found for found in installers if found is not None), None)) is None:
+    if (arguments := next((match for match in installers if match is not None), None)) is None:
         return None
     names = option(
         arguments, "--extra", "--extras", "-E", "--group", "-G", "--only-group", "--with", "--only"

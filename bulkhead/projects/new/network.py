@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
-from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.connections import Connections, require_all
 from bulkhead.cluster.ssh_settings import Route, route_to
 from bulkhead.config.description.defaults import completed
 from bulkhead.config.inventory import Host
@@ -158,7 +158,7 @@ def _links(
             for address, purposes in peers.items()
         ]
 
-    results = answers_of(connections.map_hosts(hosts, probe), doing="The network test")
+    results = require_all(connections.map_hosts(hosts, probe), activity="The network test")
     return [link for links in results.values() for link in links]
 
 

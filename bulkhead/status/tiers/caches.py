@@ -7,10 +7,10 @@ from bulkhead.cluster import valkey
 from bulkhead.config.problem import listed
 from bulkhead.node.caches import probe
 from bulkhead.node.caches.login import cache_login
+from bulkhead.status.audit import UNKNOWN, Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.judge import UNKNOWN, Judge
-from bulkhead.status.pools import Pool, Seen, in_roles, misplaced, pool_of
+from bulkhead.status.pools import BalancerStatistics, Pool, in_roles, misplaced, pool_of
 from bulkhead.status.report import Cache
 from bulkhead.status.tier import TierStatus
 from bulkhead.status.units import byte_count
@@ -21,13 +21,13 @@ PRIMARY, REPLICA = "primary", "replica"
 CACHE = "valkey"  # and for the cache
 
 
-def caches(judge: Judge) -> tuple[Cache, ...]:
-    nodes = judge.nodes("caches")
-    rows = tuple(_row(node, judge.inventory.footprint.unit(SERVER)) for node in nodes)
+def caches(audit: Audit) -> tuple[Cache, ...]:
+    nodes = audit.nodes("caches")
+    rows = tuple(_row(node, audit.inventory.footprint.unit(SERVER)) for node in nodes)
     if nodes:
-        _check_primary(judge, nodes)
+        _check_primary(audit, nodes)
         for node, row in zip(nodes, rows, strict=True):
-            _check_member(judge, node, row)
+            _check_member(audit, node, row)
     return rows
 
 
@@ -41,42 +41,42 @@ def _row(node: HostFacts, unit: str) -> Cache:
         return Cache(node.host, UNKNOWN, state, None, None, is_healthy=False)
     return Cache(
         name=node.host,
-        role=PRIMARY if member.leads else REPLICA,
-        state="serves" if member.leads else "in sync" if member.in_sync else "without data",
+        role=PRIMARY if member.is_primary else REPLICA,
+        state="serves" if member.is_primary else "in sync" if member.in_sync else "without data",
         memory_bytes=member.memory_bytes,
         memory_limit_bytes=member.memory_limit_bytes,
         is_healthy=member.in_sync,
     )
 
 
-def _check_primary(judge: Judge, nodes: list[HostFacts]) -> None:
+def _check_primary(audit: Audit, nodes: list[HostFacts]) -> None:
     responding = [node for node in nodes if node.cache]
-    primaries = [node.host for node in responding if node.cache and node.cache.leads]
+    primaries = [node.host for node in responding if node.cache and node.cache.is_primary]
     if len(primaries) > 1:
         message = (
             f"the cache has {len(primaries)} primaries ({listed(primaries)}). Check again; if this persists:"
         )
-        judge.report(Code.cache_split_brain, primaries, message, judge.journal(primaries[0], WATCH))
-    elif not primaries and responding and not judge.any_busy("caches", "cache"):
+        audit.report(Code.cache_split_brain, primaries, message, audit.journal(primaries[0], WATCH))
+    elif not primaries and responding and not audit.any_busy("caches", "cache"):
         lacks_etcd = all(node.cache and node.cache.primary is None for node in responding)
         code = Code.cache_no_primary_etcd if lacks_etcd else Code.cache_no_primary
         reason = ": no member can reach etcd" if lacks_etcd else ""
         message = (
             f"the cache has no primary{reason}. Failover takes up to 15 s. Check again; if this persists:"
         )
-        judge.report(code, judge.environment, message, judge.journal(responding[0].host, WATCH))
+        audit.report(code, audit.environment, message, audit.journal(responding[0].host, WATCH))
 
 
-def _check_member(judge: Judge, node: HostFacts, row: Cache) -> None:
-    unit = judge.inventory.footprint.unit(SERVER)
+def _check_member(audit: Audit, node: HostFacts, row: Cache) -> None:
+    unit = audit.inventory.footprint.unit(SERVER)
     if node.unreachable is not None or node.services.get(unit, "active") != "active":
         return  # already reported
     if node.cache is None:
         message = f"{node.host}: Valkey does not respond: {node.unknown.get('cache', UNKNOWN)}"
-        judge.silent(node, "cache", message, judge.journal(node.host, SERVER), Code.cache_unresponsive)
+        audit.silent(node, "cache", message, audit.journal(node.host, SERVER), Code.cache_unresponsive)
     elif not row.is_healthy and node.cache.primary:
         message = f"{node.host} has not synced with the cache's primary yet. Check again; if this persists:"
-        judge.report(Code.cache_replica_unsynced, node.host, message, judge.journal(node.host, SERVER))
+        audit.report(Code.cache_replica_unsynced, node.host, message, audit.journal(node.host, SERVER))
 
 
 def _table(rows: tuple[Cache, ...]) -> RenderableType:
@@ -88,16 +88,16 @@ def _table(rows: tuple[Cache, ...]) -> RenderableType:
     return table
 
 
-def _cache_pool(judge: Judge, by_balancer: Seen) -> Pool:
+def _cache_pool(audit: Audit, by_balancer: BalancerStatistics) -> Pool:
     """Adds a finding for each member that the load balancers use in the wrong role."""
-    members = {node.host: node.cache for node in judge.nodes("caches") if node.cache is not None}
-    expected = {host for host, member in members.items() if member.leads}
-    pool = in_roles(pool_of(judge, "cache", CACHE + judge.inventory.suffix, "caches", by_balancer), expected)
+    members = {node.host: node.cache for node in audit.nodes("caches") if node.cache is not None}
+    expected = {host for host, member in members.items() if member.is_primary}
+    pool = in_roles(pool_of(audit, "cache", CACHE + audit.inventory.suffix, "caches", by_balancer), expected)
     for server in pool.servers:
         if not server.is_healthy and server.name in members:
             message = misplaced(pool, server, expected)
-            hint = judge.journal(next(iter(by_balancer)), "haproxy")
-            judge.report(Code.cache_misrouted, server.name, message, hint)
+            hint = audit.journal(next(iter(by_balancer)), "haproxy")
+            audit.report(Code.cache_misrouted, server.name, message, hint)
     return pool
 
 
@@ -106,7 +106,7 @@ STATUS = TierStatus(
     probe,
     login=cache_login,
     parse=lambda response: {"cache": response.parsed("cache", valkey.parse)},
-    check=lambda judge: {"caches": caches(judge)},
+    check=lambda audit: {"caches": caches(audit)},
     sections=lambda view: [("CACHE", view.caches, _table(view.caches))],
     back_ends={CACHE: _cache_pool},
 )

@@ -9,10 +9,10 @@ from bulkhead.config.tiers import JOURNAL_PORT
 from bulkhead.node.application.memory_use import memory_use
 from bulkhead.node.monitors.probe import uploads_journal
 from bulkhead.status import drift, hosts, memory, updates
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Updates
 from bulkhead.status.hosts import Releases
-from bulkhead.status.judge import Judge
 from bulkhead.status.tier import Fields, Request, Response, Section, TierStatus
 from bulkhead.status.tiers.load_balancers import addresses
 from bulkhead.status.widgets import BAD, QUIET, columns, host_list, styled
@@ -97,29 +97,29 @@ def _parse(response: Response) -> Fields:
     }
 
 
-def _check_journal_copies(judge: Judge) -> None:
-    nodes = judge.facts.nodes
+def _check_journal_copies(audit: Audit) -> None:
+    nodes = audit.facts.nodes
     for sender, receiver in journal_receivers(nodes).items():
         if nodes[sender].uploads_journal is False and nodes[receiver].unreachable is None:
             message = f"{sender} does not upload its journal to {receiver}, port {JOURNAL_PORT.first}"
-            hint = judge.journal(sender, "bulkhead-journal-upload")
-            judge.report(Code.journal_not_uploaded, sender, message, hint)
+            hint = audit.journal(sender, "bulkhead-journal-upload")
+            audit.report(Code.journal_not_uploaded, sender, message, hint)
 
 
-def _check_own_databases(judge: Judge) -> None:
-    for name in judge.inventory.with_own_database:
+def _check_own_databases(audit: Audit) -> None:
+    for name in audit.inventory.with_own_database:
         message = f"{name} has its own DATABASE_URL. Bulkhead does not back up or monitor that database"
-        judge.report(Code.own_database, name, message, "see docs/settings.md#your-own-database")
+        audit.report(Code.own_database, name, message, "see docs/settings.md#your-own-database")
 
 
-def _check(judge: Judge) -> Fields:
-    fields = {"failed_units": hosts.failed_units(judge), "updates": updates.updates(judge)}
-    addresses.redundancy(judge)
-    hosts.firewalls(judge)
-    drift.drift(judge)
-    _check_own_databases(judge)
-    _check_journal_copies(judge)
-    return {**fields, "memory": memory.check(judge)}
+def _check(audit: Audit) -> Fields:
+    fields = {"failed_units": hosts.failed_units(audit), "updates": updates.updates(audit)}
+    addresses.redundancy(audit)
+    hosts.firewalls(audit)
+    drift.drift(audit)
+    _check_own_databases(audit)
+    _check_journal_copies(audit)
+    return {**fields, "memory": memory.check(audit)}
 
 
 STATUS = TierStatus(request=_request, parse=_parse, check=_check, sections=_sections)

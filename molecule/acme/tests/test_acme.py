@@ -60,7 +60,7 @@ def test_first_converge_obtains_the_names_whose_dns_is_ready() -> None:
 
 def test_checks_from_outside_verify_the_certificate() -> None:
     cluster = inventory.load()
-    assert [outside.ask(cluster, address).code for address in cluster.public] == [503, 503]
+    assert [outside.check_address(cluster, address).code for address in cluster.public] == [503, 503]
 
 
 def test_timer_obtains_a_certificate_once_dns_is_ready() -> None:

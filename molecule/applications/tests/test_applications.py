@@ -192,7 +192,7 @@ def test_drain_ends_the_steering_of_its_application():
     read = (
         "cd /usr/local/lib/bulkhead/installed && python3 -Bc "
         "'from bulkhead.node.load_balancers.haproxy_socket import *; "
-        'print(ask(ADMIN_SOCKET, "get var proc.preferred_until.blog"))\''
+        'print(send_command(ADMIN_SOCKET, "get var proc.preferred_until.blog"))\''
     )
     assert "<0>" not in on("host1", f"{marks}-blog prefer host2 600 && {read}")
     assert "<0>" in on("host1", f"{marks} drain host2 && {read} && {marks} ready host2")

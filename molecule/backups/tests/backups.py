@@ -14,9 +14,9 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
 from bulkhead.node.database_restore.recovery import SIZES
 from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.status.audit import Audit, Finding
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
-from bulkhead.status.judge import Finding, Judge
 from bulkhead.status.tiers.databases.backups import view
 from tests import scenario
 from tests.scenario import wait_until
@@ -49,7 +49,7 @@ def bulkhead(*arguments: str) -> str:
 
 
 def podman(action: str, host: str) -> None:
-    Nodes("bulkhead-backups").strike(host, action)
+    Nodes("bulkhead-backups").inject(host, action)
 
 
 def superuser(
@@ -104,9 +104,9 @@ def work(kind: str = "due") -> None:
 def findings() -> dict[tuple[str, str], Finding]:
     """The backup findings of `bulkhead status`, by code and subject."""
     nodes = probe_hosts(environment(), connections, environment().hosts("databases"), patient=True)
-    judge = Judge(environment(), Facts(seconds=0, nodes=nodes, answers={}))
-    view(judge)
-    return {(finding.code, finding.subject): finding for finding in judge.findings}
+    audit = Audit(environment(), Facts(seconds=0, nodes=nodes, responses={}))
+    view(audit)
+    return {(finding.code, finding.subject): finding for finding in audit.findings}
 
 
 def finds(code: str = "", value: str = "") -> bool:

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from bulkhead.cluster.connections import Connections, Result, answers_of
+from bulkhead.cluster.connections import Connections, Result, require_all
 from bulkhead.cluster.lock import Actions
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Host
@@ -71,7 +71,7 @@ class Cluster:
 
     def receive(self, host: Host, release: Release) -> None:
         actions = Actions(self.connections, None)
-        answers_of(stage(self.connections, actions, release, [host], print), doing="Staging")
+        require_all(stage(self.connections, actions, release, [host], print), activity="Staging")
 
     # --- hosts ---
 
@@ -90,7 +90,7 @@ class Cluster:
         return Nodes(str(self.inventory.variables["lab_name"]))
 
     def podman(self, action: str, host: Host) -> None:
-        self.nodes.strike(host.name, action)
+        self.nodes.inject(host.name, action)
 
     def start_node(self, host: Host) -> None:
         self.podman("start", host)

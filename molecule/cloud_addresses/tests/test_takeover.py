@@ -210,7 +210,7 @@ class Watched:
 def test_vips_fail_over_when_the_owner_loses_power() -> None:
     gather("lb1")
     with Watched("lb1") as watched:
-        nodes.strike("lb1", "kill")
+        nodes.inject("lb1", "kill")
         until(lambda: all_on("lb2"), "everything on lb2")
     watched.verdict("owner killed")
 

@@ -20,7 +20,7 @@ from bulkhead.status.view import view
 from tests.scenario import wait_until
 
 BOOT_SECONDS = 60
-ANSWER_SECONDS = 8  # longer than the load's longest response
+RESPONSE_SECONDS = 8  # longer than the load's longest response
 # Two cores run the whole cluster, its users and the operation under test. At full pace the users take one
 # core, and requests are then lost because the machine is overloaded.
 PACE = 0.3

@@ -42,13 +42,13 @@ def test_requests_queue_when_the_pool_is_saturated(inventory: Any, public_addres
     addresses = tuple(vip.address for vip in public_addresses)
     patience = pool["queue_timeout_seconds"] + pool["timeout_seconds"]
     long = Load(
-        inventory, [Client(KEPT, addresses, 0)] * 2 * threads, paths=[LONG_REQUEST], patience_seconds=patience
+        inventory, [Client(KEPT, addresses, 0)] * 2 * threads, paths=[LONG_REQUEST], max_wait_seconds=patience
     )
     short = Load(
         inventory,
         [Client(NEW, addresses, BUSY_SECONDS / SHORT_REQUESTS)],
         paths=["/"],
-        patience_seconds=patience,
+        max_wait_seconds=patience,
     )
     with long:
         started = time.monotonic()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from breaking import (
-    ANSWER_SECONDS,
+    RESPONSE_SECONDS,
     free_lock,
     on_node,
     require_nothing_lost,
@@ -26,7 +26,7 @@ from tests.scenario import only_long, only_soak, shortened, wait_until
 pytestmark = pytest.mark.step(name="interruptions")
 
 PATCH_SECONDS = 3600
-OPTIONS = ("--yes", f"--drain-deadline={ANSWER_SECONDS}")
+OPTIONS = ("--yes", f"--drain-deadline={RESPONSE_SECONDS}")
 
 
 def offer(host, postinst="true"):

@@ -65,7 +65,7 @@ def healthy(member: str) -> bool:
 
 
 def podman(action: str, member: str) -> None:
-    Nodes("bulkhead-etcd").strike(member, action)
+    Nodes("bulkhead-etcd").inject(member, action)
 
 
 converge = partial(scenario.converge, "etcd")

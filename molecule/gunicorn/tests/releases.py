@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from bulkhead.cluster.connections import Connections, Result, answers_of
+from bulkhead.cluster.connections import Connections, Result, require_all
 from bulkhead.cluster.lock import Actions
 from bulkhead.config import inventory as inventories
 from bulkhead.config.inventory import Inventory
@@ -71,7 +71,7 @@ class Cluster:
 
     def receive(self, release: Release) -> None:
         actions = Actions(self.connections, None)
-        answers_of(stage(self.connections, actions, release, [self.app], print), doing="Staging")
+        require_all(stage(self.connections, actions, release, [self.app], print), activity="Staging")
 
     # --- the host ---
 

@@ -10,10 +10,10 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.errors import RolledBackError
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.run import operate
+from bulkhead.status.audit import Audit
 from bulkhead.status.drift import drift
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
-from bulkhead.status.judge import Judge
 from tests.scenario import converge, only_long
 
 testinfra_hosts = ["local://"]
@@ -48,9 +48,9 @@ def values(cluster: Cluster, *names: str) -> list[str]:
 
 def hints(cluster: Cluster, inventory: Inventory) -> list[str]:
     nodes = probe_hosts(inventory, cluster.connections, [inventory.host("app1")], patient=True)
-    judge = Judge(inventory, Facts(seconds=0, nodes=nodes, answers={}))
-    drift(judge)
-    return [finding.hint for finding in judge.findings]
+    audit = Audit(inventory, Facts(seconds=0, nodes=nodes, responses={}))
+    drift(audit)
+    return [finding.hint for finding in audit.findings]
 
 
 @pytest.mark.usefixtures("serving")

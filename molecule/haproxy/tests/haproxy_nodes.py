@@ -83,7 +83,7 @@ def admin(host: Host, command: str, socket_path: str = "/run/haproxy/admin.sock"
     program = (
         "import sys; sys.path.insert(0, '/usr/local/lib/bulkhead/installed'); "
         "from bulkhead.node.load_balancers import haproxy_socket as runtime; "
-        "print(runtime.ask(*sys.argv[1:]))"
+        "print(runtime.send_command(*sys.argv[1:]))"
     )
     return str(host.check_output("python3 -B -c %s %s %s", program, socket_path, command))
 

@@ -17,10 +17,10 @@ import yaml
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
 from bulkhead.config.places import project
+from bulkhead.status.audit import Audit, Finding
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
 from bulkhead.status.hosts import failed_units
-from bulkhead.status.judge import Finding, Judge
 from bulkhead.status.tiers.databases.members import database
 from tests import scenario
 from tests.scenario import wait_until
@@ -98,10 +98,10 @@ def findings() -> list[Finding]:
     """The findings of `bulkhead status` for the database hosts."""
     inventory = load()
     nodes = probe_hosts(inventory, Connections(), inventory.hosts("databases"), patient=True)
-    judge = Judge(inventory, Facts(seconds=0, nodes=nodes, answers={}))
-    failed_units(judge)
-    database(judge)
-    return judge.findings
+    audit = Audit(inventory, Facts(seconds=0, nodes=nodes, responses={}))
+    failed_units(audit)
+    database(audit)
+    return audit.findings
 
 
 class Numbers:

@@ -21,7 +21,7 @@ from pooling import (
 )
 
 from bulkhead.config.secrets import rotate
-from bulkhead.status.judge import Finding
+from bulkhead.status.audit import Finding
 from tests.scenario import end_old_logins, wait_until
 
 CLIENTS = 1500

@@ -19,9 +19,9 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
 from bulkhead.config.places import FILES
 from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.status.audit import Audit, Finding
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
-from bulkhead.status.judge import Finding, Judge
 from bulkhead.status.tiers.databases import tier
 from bulkhead.status.tiers.databases.members import database
 from tests import scenario
@@ -96,10 +96,10 @@ def findings() -> dict[tuple[str, str], Finding]:
     nodes = probe_hosts(environment(), connections, environment().hosts("databases"), patient=True)
     if any(node.unreachable for node in nodes.values()):
         connections.close()  # the connection to a restarted host is stale
-    judge = Judge(environment(), Facts(seconds=0, nodes=nodes, answers={}))
-    database(judge)
-    tier._check_collations(judge)
-    return {(finding.code, finding.subject): finding for finding in judge.findings}
+    audit = Audit(environment(), Facts(seconds=0, nodes=nodes, responses={}))
+    database(audit)
+    tier._check_collations(audit)
+    return {(finding.code, finding.subject): finding for finding in audit.findings}
 
 
 def found(code: str, value: str = "") -> str | None:
@@ -109,7 +109,7 @@ def found(code: str, value: str = "") -> str | None:
 
 
 def podman(action: str, member: str) -> None:
-    Nodes("bulkhead-postgres").strike(member, action)
+    Nodes("bulkhead-postgres").inject(member, action)
 
 
 def superuser(member: str, statement: str, database: str = "postgres") -> str:

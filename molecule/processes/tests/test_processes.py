@@ -46,11 +46,11 @@ def test_one_host_runs_the_command_and_the_other_is_on_standby(cluster: Cluster)
 def test_standby_takes_over_when_the_host_dies(cluster: Cluster) -> None:
     old = cluster.wait_for_holder()
     new = cluster.other(old)
-    cluster.power.strike(old.name, "kill")
+    cluster.power.inject(old.name, "kill")
     try:
         wait_until(lambda: cluster.status(new) == RUNS, PATIENCE_SECONDS, f"{new.name} takes over")
     finally:
-        cluster.power.strike(old.name, "start")
+        cluster.power.inject(old.name, "start")
         cluster.wait_reachable(old)
     before, after = cluster.require_one_at_a_time()[-2:]
     assert (before.host, after.host) == (old.name, new.name)

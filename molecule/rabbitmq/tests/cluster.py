@@ -81,7 +81,7 @@ def node(member: str) -> Any:
 
 
 def podman(action: str, member: str) -> None:
-    Nodes("bulkhead-rabbitmq").strike(member, action)
+    Nodes("bulkhead-rabbitmq").inject(member, action)
 
 
 converge = partial(scenario.converge, "rabbitmq")

@@ -5,7 +5,7 @@ import shutil
 from collections.abc import Callable
 from typing import Any
 
-from bulkhead.cluster.connections import answers_of
+from bulkhead.cluster.connections import require_all
 from bulkhead.cluster.lock import Actions
 from bulkhead.config.places import FILES
 from bulkhead.node.waiting import poll_until
@@ -41,7 +41,7 @@ class Hosts(Forge):
             dataclasses.replace(self.inventory, application=application), self.connections, print
         )
         actions = Actions(self.connections, None)
-        answers_of(stage(self.connections, actions, release, [self.server], print), doing="Staging")
+        require_all(stage(self.connections, actions, release, [self.server], print), activity="Staging")
         return release
 
     def sessions(self) -> list[str]:

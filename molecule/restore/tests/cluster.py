@@ -21,9 +21,9 @@ from bulkhead.config import inventory as inventories
 from bulkhead.config.places import FILES, project
 from bulkhead.node.etcd_gateway import encode
 from bulkhead.node.waiting import poll_until
+from bulkhead.status.audit import Audit
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
-from bulkhead.status.judge import Judge
 from bulkhead.status.tiers.databases.members import database
 from tests.numbered_rows import Rows, written
 from tests.scenario import wait_until
@@ -69,15 +69,15 @@ def recreate(*hosts: str) -> None:
     connections.close()
 
 
-def judged() -> tuple[str | None, Judge]:
+def judged() -> tuple[str | None, Audit]:
     """Returns the primary if the cluster is healthy, and the status findings."""
-    judge = Judge(
+    audit = Audit(
         inventory,
-        Facts(seconds=0, nodes=probe_hosts(inventory, connections, [*MEMBERS.values()]), answers={}),
+        Facts(seconds=0, nodes=probe_hosts(inventory, connections, [*MEMBERS.values()]), responses={}),
     )
-    view = database(judge)
+    view = database(audit)
     is_healthy = view is not None and all(member.is_healthy for member in view.members)
-    return (view.leader if view and is_healthy else None), judge
+    return (view.leader if view and is_healthy else None), audit
 
 
 def wait_until_healthy() -> str:

@@ -14,9 +14,9 @@ import yaml
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import load
 from bulkhead.operations.skeleton.containers import Nodes
+from bulkhead.status.audit import Audit
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
-from bulkhead.status.judge import Judge
 from bulkhead.status.tiers.caches import caches
 from tests import scenario
 from tests.scenario import wait_until
@@ -122,15 +122,15 @@ def wait_until_healthy() -> float:
 
 
 def podman(action: str, member: str) -> None:
-    Nodes("bulkhead-valkey").strike(member, action)
+    Nodes("bulkhead-valkey").inject(member, action)
 
 
 def findings() -> list[str]:
     """The cache findings of `bulkhead status`."""
     nodes = probe_hosts(environment(), connections, environment().hosts("caches"), patient=True)
-    judge = Judge(environment(), Facts(seconds=0, nodes=nodes, answers={}))
-    caches(judge)
-    return [finding.what for finding in judge.findings]
+    audit = Audit(environment(), Facts(seconds=0, nodes=nodes, responses={}))
+    caches(audit)
+    return [finding.what for finding in audit.findings]
 
 
 def secrets() -> dict[str, Any]:

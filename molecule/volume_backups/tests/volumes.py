@@ -15,9 +15,9 @@ from bulkhead.config.inventory import load
 from bulkhead.config.places import project
 from bulkhead.operations.commands.volume_backups.recover import recover_volumes
 from bulkhead.operations.skeleton.operation import Operation
+from bulkhead.status.audit import Audit, Finding
 from bulkhead.status.facts import probe_hosts
 from bulkhead.status.host_facts import Facts
-from bulkhead.status.judge import Finding, Judge
 from bulkhead.status.volume_backups import view
 from tests import scenario
 
@@ -122,6 +122,6 @@ def recover(at: datetime | None = None) -> str:
 def findings() -> dict[tuple[str, str], Finding]:
     """The backup findings of `bulkhead status`, by code and subject."""
     nodes = probe_hosts(environment, connections, list(environment.everyone.values()), patient=True)
-    judge = Judge(environment, Facts(seconds=0, nodes=nodes, answers={}))
-    view(judge)
-    return {(finding.code, finding.subject): finding for finding in judge.findings}
+    audit = Audit(environment, Facts(seconds=0, nodes=nodes, responses={}))
+    view(audit)
+    return {(finding.code, finding.subject): finding for finding in audit.findings}

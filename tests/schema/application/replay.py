@@ -140,7 +140,7 @@ class Engine:
         ):
             own = shape.describe(connection)
         request = {"shape": asdict(own), "others": [asdict(self.running)], "migrates": True}
-        plan = commands.answer(request | {"action": "analyse"})["plan"]
+        plan = commands.respond(request | {"action": "analyse"})["plan"]
         request |= {"paused": plan["way"] == "pause", "accept_loss": False, "deadline": time.time() + 600}
         self.gate.request.write_text(json.dumps(request))
         self.gate.progress.write_text("")

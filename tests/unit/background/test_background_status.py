@@ -51,13 +51,13 @@ def working(host: str, **changes: Any) -> HostFacts:
         current=RELEASE, previous=None, running={},
         processes={"events": RUNNING, "events.2": RUNNING}, singles={"bot": RUNNING},
         timers={"report": TimerState(waits=True, runs=False, last=LAST)},
-        said={unit: RUNS if host == "worker1" else f"standby: worker1 {RUNS}"},
+        status_texts={unit: RUNS if host == "worker1" else f"standby: worker1 {RUNS}"},
     )  # fmt: skip
     return HostFacts(host, failed_units=(), release=replace(release, **changes))
 
 
 def drained(host: str) -> HostFacts:
-    return working(host, processes={}, singles={}, said={}, drained=DRAINED)
+    return working(host, processes={}, singles={}, status_texts={}, drained=DRAINED)
 
 
 def see(**nodes: HostFacts) -> View:
@@ -119,7 +119,7 @@ def test_stopped_process_or_timer_is_a_finding(
 
 def test_a_single_process_that_no_host_runs_is_a_finding() -> None:
     unit = f"forge-process-bot@{RELEASE}.service"
-    status = see(worker1=working("worker1", said={unit: "etcd does not answer: no leader"}))
+    status = see(worker1=working("worker1", status_texts={unit: "etcd does not answer: no leader"}))
     assert codes(status) == [("process_inactive", "bot")]
 
 

@@ -33,7 +33,7 @@ from bulkhead.node.application import process
 from bulkhead.node import lease
 command.POLL_SECONDS = lease.RENEW_SECONDS = process.RENEW_SECONDS = 0.2
 lease.TTL_SECONDS, process.END_SECONDS, process.KILL_SECONDS, process.READY_SECONDS = 7, 2, 4.5, 0.5
-lease.ANSWER_SECONDS = 5  # on a busy machine
+lease.RESPONSE_SECONDS = 5  # on a busy machine
 process.SETTINGS_FILE = sys.argv[1]
 sys.exit(process.main(sys.argv[2:]))
 """

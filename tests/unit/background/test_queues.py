@@ -225,7 +225,7 @@ def test_lost_broker_quorum_is_an_outage() -> None:
     assert seen.exit_code == DEGRADED
     statuses = {unit: "no broker: does not consume" for unit in said() if "queue" in unit}
     lost = {
-        name: HostFacts(name, failed_units=(), release=worker_release(said={**said(), **statuses}))
+        name: HostFacts(name, failed_units=(), release=worker_release(status_texts={**said(), **statuses}))
         for name in TIERS["workers"]
     }
     seen = see(facts(TIERS, **silent, **lost))
@@ -419,7 +419,12 @@ def test_drained_host_names_the_operator() -> None:
             "activating/start",
         ),
         (
-            {"said": {**said(), f"forge-queue-mail@{RELEASE}.service": "no broker: does not consume mail"}},
+            {
+                "status_texts": {
+                    **said(),
+                    f"forge-queue-mail@{RELEASE}.service": "no broker: does not consume mail",
+                }
+            },
             "worker_disconnected",
             "mail",
         ),
@@ -438,7 +443,10 @@ def test_hint_for_stopped_worker_is_undrain() -> None:
 def test_worker_release_mismatch_is_a_finding() -> None:
     running = {OLDER: "active/running"}
     old = worker(
-        current=OLDER, queues={"default": running, "mail": running}, beat={"beat": running}, said=said(OLDER)
+        current=OLDER,
+        queues={"default": running, "mail": running},
+        beat={"beat": running},
+        status_texts=said(OLDER),
     )
     assert finding(see(old), "worker_release_mismatch", "worker2").hint == "bulkhead deploy"
 
@@ -450,17 +458,17 @@ def test_standbys_report_an_unreachable_scheduler() -> None:
 def test_scheduler_of_previous_release_counts() -> None:
     beat = {"forge-beat@" + OLDER + ".service": "holds the lease with token 9"}
     queues = {unit: text for unit, text in said().items() if "-queue-" in unit}
-    assert see(worker(said=queues | beat)).scheduler == "worker2"
+    assert see(worker(status_texts=queues | beat)).scheduler == "worker2"
 
 
 def test_higher_fencing_token_wins() -> None:
-    seen = see(worker(said=said(scheduler="holds the lease with token 9")))
+    seen = see(worker(status_texts=said(scheduler="holds the lease with token 9")))
     assert seen.scheduler == "worker2"
 
 
 def test_timed_out_worker_may_hold_the_lease() -> None:
     silent = HostFacts("worker1", failed_units=(), late={"release": 2.5})
-    quiet = HostFacts("worker2", failed_units=(), release=worker_release(said=said(scheduler="")))
+    quiet = HostFacts("worker2", failed_units=(), release=worker_release(status_texts=said(scheduler="")))
     seen = see(facts(TIERS, worker1=silent, worker2=quiet))
     assert seen.scheduler is None
     assert codes(seen) == [("host_timeout", "worker1")]
@@ -469,7 +477,7 @@ def test_timed_out_worker_may_hold_the_lease() -> None:
 def test_inactive_scheduler_is_a_finding() -> None:
     nobody = {
         name: HostFacts(
-            name, failed_units=(), release=worker_release(said=said(scheduler="etcd does not answer"))
+            name, failed_units=(), release=worker_release(status_texts=said(scheduler="etcd does not answer"))
         )
         for name in TIERS["workers"]
     }
@@ -482,7 +490,7 @@ def test_refused_broker_login_is_the_only_cause() -> None:
     statuses = {unit: "no broker: does not consume" for unit in said() if "queue" in unit}
     refusal = {"broker_login": "ACCESS_REFUSED - Login was refused"}
     refused = {
-        name: replace(node, refused=refusal, release=worker_release(said={**said(), **statuses}))
+        name: replace(node, refused=refusal, release=worker_release(status_texts={**said(), **statuses}))
         for name, node in facts(TIERS).nodes.items()
         if name in TIERS["workers"]
     }
@@ -511,7 +519,7 @@ def of_brokers_and_workers(gathered: Facts) -> Facts:
     """The facts that the command collects."""
     asked = {*TIERS["brokers"], *TIERS["workers"]}
     return replace(
-        gathered, answers={}, nodes={name: node for name, node in gathered.nodes.items() if name in asked}
+        gathered, responses={}, nodes={name: node for name, node in gathered.nodes.items() if name in asked}
     )
 
 

@@ -106,7 +106,10 @@ def inventory(tmp_path: Path) -> Inventory:
         ),
         (
             worker_release(
-                said={**said(), f"forge-queue-mail@{RELEASE}.service": "no broker: does not consume mail"}
+                status_texts={
+                    **said(),
+                    f"forge-queue-mail@{RELEASE}.service": "no broker: does not consume mail",
+                }
             ),
             {"default", SCHEDULER},
         ),

@@ -12,7 +12,7 @@ from bulkhead.status.view import view
 
 WITH_CACHES = {**HOSTS, "caches": ["cache1", "cache2"]}
 PRIMARY = valkey.CacheMember(True, "", True, 10**8, 5 * 10**8, "192.0.2.19")
-REPLICA = replace(PRIMARY, leads=False, follows="192.0.2.19")
+REPLICA = replace(PRIMARY, is_primary=False, follows="192.0.2.19")
 RUNNING = {"valkey-server.service": "active", "valkey-watch.service": "active"}
 
 

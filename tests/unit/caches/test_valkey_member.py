@@ -10,7 +10,7 @@ import pytest
 
 from bulkhead.node import lease
 from bulkhead.node.caches import valkey_member
-from bulkhead.node.caches.valkey import RefusedError, Seen, SilentError, StoppedError, reply
+from bulkhead.node.caches.valkey import Info, RefusedError, SilentError, StoppedError, reply
 from bulkhead.node.caches.valkey_member import EMPTY_SECONDS, LOOPBACK, STALE_SECONDS, Watch
 from bulkhead.node.lease import TTL_SECONDS, Members
 
@@ -47,15 +47,15 @@ class Host:
         self.watch = Watch(settings, self, Etcd(self.world, self.address))  # type: ignore[arg-type]
 
     @property
-    def leads(self) -> bool:
+    def is_primary(self) -> bool:
         return self.runs and self.follows is None
 
     @property
     def accepts_writes(self) -> bool:
-        return self.leads and sum(host.copies(self) for host in self.world.hosts) >= self.min_replicas
+        return self.is_primary and sum(host.copies(self) for host in self.world.hosts) >= self.min_replicas
 
     def copies(self, other: Host) -> bool:
-        link = self.follows == other.address and other.leads and self.runs
+        link = self.follows == other.address and other.is_primary and self.runs
         return link and not (self.is_frozen or other.is_frozen) and self.world.reaches(self, other)
 
     def call(self, *arguments: str) -> str:
@@ -68,18 +68,18 @@ class Host:
         if arguments[:3] == ("CONFIG", "SET", "min-replicas-to-write"):
             self.min_replicas = int(arguments[3])
         if arguments[0] == "FLUSHALL":
-            assert self.leads
+            assert self.is_primary
             self.data = set()
         return "OK"
 
-    def inspect(self) -> Seen:
+    def inspect(self) -> Info:
         self.call("INFO")
         hosts = self.world.hosts
         replicas = [f"ip={replica.address},state=online,lag=0" for replica in hosts if replica.copies(self)]
-        return Seen(
+        return Info(
             {
                 "run_id": self.start_id,
-                "role": "master" if self.leads else "slave",
+                "role": "master" if self.is_primary else "slave",
                 "master_host": self.follows or "",
                 "master_link_status": "up" if any(map(self.copies, hosts)) else "down",
                 "master_last_io_seconds_ago": "0",
@@ -116,7 +116,7 @@ class World:
 
     @property
     def primaries(self) -> list[Host]:
-        return [host for host in self.hosts if host.leads and not host.is_frozen]
+        return [host for host in self.hosts if host.is_primary and not host.is_frozen]
 
     def round(self) -> None:
         for host in self.hosts:
@@ -147,7 +147,7 @@ class World:
 
     @property
     def is_replicating(self) -> bool:
-        return all(host.leads or any(map(host.copies, self.hosts)) for host in self.hosts)
+        return all(host.is_primary or any(map(host.copies, self.hosts)) for host in self.hosts)
 
 
 @pytest.fixture
@@ -310,7 +310,7 @@ def test_stale_replica_yields_to_a_current_one(clock: Clock) -> None:
     stale, current = (host for host in world.hosts if host is not old)
     run_without(world, stale).is_frozen = True
     world.alone.clear()
-    world.until(lambda: (world.primaries and stale.copies(world.primaries[0])) or stale.leads)
+    world.until(lambda: (world.primaries and stale.copies(world.primaries[0])) or stale.is_primary)
     assert world.primaries == [current]
     assert current.data == stale.data == {"newer"}
 

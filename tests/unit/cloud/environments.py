@@ -37,14 +37,14 @@ def applied(name: str, described: dict[str, Any] = SMALL, *kinds: str) -> Aws:
     provider = aws(name, described)
     changes = [change for change in provider.plan().changes if not kinds or change.part.kind in kinds]
     if not kinds:
-        provider.require_rights()
+        provider.require_permissions()
     provider.carry_out(changes, lambda _: None)
     return provider
 
 
 def replace(provider: Aws, host: str) -> None:
     plan = provider.replacement(host)
-    provider.require_rights(plan.changes)
+    provider.require_permissions(plan.changes)
     provider.carry_out(plan.changes, lambda _: None)
 
 

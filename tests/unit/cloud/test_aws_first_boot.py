@@ -14,7 +14,7 @@ from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from bulkhead.cluster.aws import first_boot, rights
+from bulkhead.cluster.aws import first_boot, permissions
 from bulkhead.cluster.aws.api import Api
 from bulkhead.cluster.aws.kinds import Account
 from bulkhead.config.cloud import Cloud
@@ -55,9 +55,9 @@ class Metadata(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def aws(emulator: Emulator, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Emulator]:
-    place = rights.Place("aws", "eu-central-1", ACCOUNT, "shop")
+    place = permissions.Place("aws", "eu-central-1", ACCOUNT, "shop")
     emulator.principals["ASIAEXAMPLE"] = Principal(
-        [rights.host(place, "databases", ())], rights.boundary(place)
+        [permissions.host(place, "databases", ())], permissions.boundary(place)
     )
     metadata = ThreadingHTTPServer(("127.0.0.1", 0), Metadata)
     threading.Thread(target=metadata.serve_forever, daemon=True).start()

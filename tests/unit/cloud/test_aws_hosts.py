@@ -115,7 +115,7 @@ def test_replacement_terminates_last_and_checks_permissions_first(site: Aws, emu
     assert steps(plan)[-2:] == [("remove", "host", "app1"), ("create", "host", "app1")]
     emulator.refused |= {"ec2:RunInstances", "ec2:TerminateInstances"}
     with pytest.raises(RefusedError, match="run_instances, terminate_instances"):
-        provider.require_rights(plan.changes)
+        provider.require_permissions(plan.changes)
 
 
 def test_cross_zone_balancing_can_be_turned_off(site: Aws) -> None:

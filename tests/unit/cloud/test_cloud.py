@@ -10,7 +10,7 @@ import boto3
 import pytest
 from cluster_fakes import inventory
 
-from bulkhead.cluster.aws import api, rights
+from bulkhead.cluster.aws import api, permissions
 from bulkhead.cluster.aws.balancer import Targets
 from bulkhead.cluster.cloud_model import Plan
 from bulkhead.cluster.known_hosts import records_of
@@ -20,8 +20,8 @@ from bulkhead.errors import Error, FailedError, RefusedError, SettingsError
 from bulkhead.operations.commands.cloud import run
 from bulkhead.operations.releases.manifest import Manifest
 from bulkhead.operations.releases.store import local, shared
+from bulkhead.status.audit import Finding
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import Finding
 from tests.aws_emulator import Emulator
 from tests.aws_iam import Principal, Request
 from tests.unit.cloud.environments import SMALL, administrator, applied, aws, own
@@ -167,7 +167,7 @@ def test_missing_credentials_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_missing_permissions_are_detected_before_any_change(emulator: Emulator) -> None:
     emulator.refused |= {"ec2:CreateVpc", "ec2:CreateVolume"}
     with pytest.raises(RefusedError, match="create_vpc, create_volume") as refused:
-        aws("weak").require_rights()
+        aws("weak").require_permissions()
     assert "cloud.policies" in refused.value.hint
     assert aws("weak").removal().changes == ()
 
@@ -197,7 +197,7 @@ def test_policies_grant_exactly_the_permissions_that_calls_need(emulator: Emulat
     again = aws("rights")
     again.host_keys(again.instances())
     again.carry_out(again.removal().changes, lambda _: None)
-    table = (*rights.OPERATOR, *rights.REMOVAL)
+    table = (*permissions.OPERATOR, *permissions.REMOVAL)
     needed = {call for right in table for call in right.calls or (right.action,)}
     # Only needed when the description changes, and for an environment of an earlier version.
     rare = {"elasticloadbalancing:DeregisterTargets", "iam:PutRolePermissionsBoundary"}
@@ -322,7 +322,9 @@ def allows(policy: Any, action: str, key: str, delimiter: str = "/") -> bool:
     ],
 )
 def test_hosts_reach_only_their_own_backups(group: str, action: str, key: str, allowed: bool) -> None:
-    policy = rights.host(rights.Place("aws", "eu-central-1", "123456789012", "shop", "backups"), group, ())
+    policy = permissions.host(
+        permissions.Place("aws", "eu-central-1", "123456789012", "shop", "backups"), group, ()
+    )
     assert allows(policy, action, key) == allowed
     assert not allows(policy, "s3:ListBucket", "", delimiter="")
 

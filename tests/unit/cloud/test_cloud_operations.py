@@ -11,13 +11,13 @@ from cluster_fakes import ADDRESSES, facts, inventory
 
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import FailedError, RefusedError
-from bulkhead.node.load_balancers.cloud_addresses import Seen
+from bulkhead.node.load_balancers.cloud_addresses import AddressState
 from bulkhead.operations.commands import failover
 from bulkhead.operations.commands.maintenance import load_balancers as upkeep
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.load_balancers import move
+from bulkhead.status.audit import Audit
 from bulkhead.status.facts import parse_node
-from bulkhead.status.judge import Judge
 from bulkhead.status.tiers.load_balancers import addresses
 from tests.unit.cluster_fakes import parts_of
 
@@ -41,7 +41,7 @@ def cloud_inventory(tmp_path: Path) -> Inventory:
 
 def over(cloud_inventory: Inventory, pair: Balancers, target: str, *, dry_run: bool = False) -> None:
     operation = Operation(cloud_inventory, "lb.failover", yes=True, dry_run=dry_run)
-    failover.run(operation, pair, partial(move.away, target), what=target, seconds=600)
+    failover.run(operation, pair, partial(move.away, target), target=target, seconds=600)
 
 
 def test_only_addresses_that_load_balancers_move_are_in_cloud() -> None:
@@ -113,29 +113,29 @@ def test_status_probes_routes_only_in_a_cloud() -> None:
 def test_route_is_parsed_from_the_probe() -> None:
     route = {"owner": True, "here": False, "place": "eni-2", "problem": "", "waits": False, "owners": 1}
     node = parse_node("lb1", {"parts": {"cloud": {"public1": route}}, "errors": {}})
-    assert node.cloud == {"public1": Seen(**route)}
+    assert node.cloud == {"public1": AddressState(**route)}
 
 
 @pytest.mark.parametrize(
     ("route", "value"),
     [
-        (Seen(True, True, "eni-1"), ""),
-        (Seen(True, None, ""), ""),
-        (Seen(True, False, "eni-2"), "lb2"),
-        (Seen(True, False, ""), "no host"),
-        (Seen(True, False, "eni-9"), "eni-9"),
-        (Seen(True, None, "", "AWS: no"), "AWS: no"),
+        (AddressState(True, True, "eni-1"), ""),
+        (AddressState(True, None, ""), ""),
+        (AddressState(True, False, "eni-2"), "lb2"),
+        (AddressState(True, False, ""), "no host"),
+        (AddressState(True, False, "eni-9"), "eni-9"),
+        (AddressState(True, None, "", "AWS: no"), "AWS: no"),
     ],
 )
-def test_misrouted_address_is_a_finding_with_a_hint(route: Seen, value: str) -> None:
+def test_misrouted_address_is_a_finding_with_a_hint(route: AddressState, value: str) -> None:
     environment = aws()
     for name, interface in (("lb1", "eni-1"), ("lb2", "eni-2")):
         variables: Any = environment.host(name).variables
         variables["cloud_interface"] = interface
     balancer = replace(facts().nodes["lb1"], cloud={"public1": route})
-    judge = Judge(environment, facts(lb1=balancer))
-    addresses.addresses(judge)
-    findings = [finding for finding in judge.findings if finding.code == "vip_cloud_misrouted"]
+    audit = Audit(environment, facts(lb1=balancer))
+    addresses.addresses(audit)
+    findings = [finding for finding in audit.findings if finding.code == "vip_cloud_misrouted"]
     assert [(finding.subject, value in finding.what) for finding in findings] == [("public1", True)] * bool(
         value
     )

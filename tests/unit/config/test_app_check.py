@@ -6,7 +6,7 @@ from bulkhead.config.description.checks import Checks
 from bulkhead.errors import RefusedError
 from bulkhead.node.app_check import loader
 from bulkhead.operations.releases.build import additions
-from bulkhead.operations.tiers.application.checks import judge
+from bulkhead.operations.tiers.application.checks import enforce
 from tests.unit.config.test_overlay import HOSTS, POSTGRES, Project
 from tests.unit.config.test_overlay import python as python
 
@@ -187,10 +187,10 @@ ALLOWED_HOSTS = v.split(",") if (v := os.getenv("ALLOWED_HOSTS")) else [urlparse
 def test_only_certain_findings_block(checks):
     problem = {"check": "sessions", "setting": "SESSION_ENGINE", "message": "local", "is_certain": True}
     lines = []
-    judge(Checks(**checks), "app1", [{**problem, "is_certain": False}], lines.append)
+    enforce(Checks(**checks), "app1", [{**problem, "is_certain": False}], lines.append)
     assert "  sessions: local" in lines
     with pytest.raises(RefusedError):
-        judge(Checks(**checks), "app1", [problem], lines.append)
+        enforce(Checks(**checks), "app1", [problem], lines.append)
 
 
 def test_values_from_an_env_file_are_named(python, tmp_path):

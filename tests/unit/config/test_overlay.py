@@ -19,7 +19,7 @@ from bulkhead.node.application.command import BACKGROUND
 from bulkhead.node.build_release.release import add_modules
 from bulkhead.operations.releases.build import modules
 from bulkhead.operations.releases.build.placeholders import PROVIDED
-from bulkhead.operations.tiers.application.checks import judge
+from bulkhead.operations.tiers.application.checks import enforce
 from bulkhead.projects.inspection.describe import describe
 from bulkhead.projects.inspection.text import text_of
 from tests import loopback
@@ -398,9 +398,9 @@ def test_problems_stop_a_deploy_unless_they_are_waived() -> None:
     ]
     lines: list[str] = []
     with pytest.raises(RefusedError, match="localhost: the cache is local") as refusal:
-        judge(Checks(waive=("debug", "CACHE")), "app1", problems, lines.append)
+        enforce(Checks(waive=("debug", "CACHE")), "app1", problems, lines.append)
     assert "DEBUG" not in refusal.value.message
-    judge(Checks(waive=("debug", "CACHES.default")), "app1", problems, lines.append)
+    enforce(Checks(waive=("debug", "CACHES.default")), "app1", problems, lines.append)
 
 
 def test_own_database_url_is_used_without_the_clusters_ca(python, tmp_path):

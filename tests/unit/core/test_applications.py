@@ -24,7 +24,7 @@ from bulkhead.node import instance
 from bulkhead.node.application import applications as on_host
 from bulkhead.node.errors import Refusal
 from bulkhead.operations.commands.logs.query import Options, query_of
-from bulkhead.operations.commands.restore.application import is_meant
+from bulkhead.operations.commands.restore.application import is_selected
 from bulkhead.operations.commands.restore.fill import load_source
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.app_servers.pools import all_pools
@@ -140,9 +140,9 @@ def test_confirmation_names_the_selected_application(monkeypatch):
 
 def test_restore_needs_an_application_or_all():
     with pytest.raises(SettingsError, match="--all-apps"):
-        is_meant(cluster(), "12:00", all_apps=False)
-    assert is_meant(cluster().for_application("shop"), "12:00", all_apps=False)
-    assert not is_meant(cluster(), "12:00", all_apps=True)
+        is_selected(cluster(), "12:00", all_apps=False)
+    assert is_selected(cluster().for_application("shop"), "12:00", all_apps=False)
+    assert not is_selected(cluster(), "12:00", all_apps=True)
 
 
 def test_data_is_copied_only_in_the_allowed_direction():

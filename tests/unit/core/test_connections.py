@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from bulkhead.cluster import connections
-from bulkhead.cluster.connections import Connections, answers_of, map_hosts
+from bulkhead.cluster.connections import Connections, map_hosts, require_all
 from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import Host
 from bulkhead.errors import (
@@ -85,7 +85,7 @@ def test_each_waits_longer_when_over_a_quarter_are_late() -> None:
         hosts(7),
         lambda target: late.wait() if target.name in ("app1", "app4") else True,
         timeout_seconds=0.1,
-        patience_seconds=30,
+        max_wait_seconds=30,
     )
     assert results == dict.fromkeys((host.name for host in hosts(7)), True)
 
@@ -97,7 +97,7 @@ def test_each_does_not_wait_longer_for_a_few_hosts() -> None:
         hosts(7),
         lambda target: hanging.wait() if target.name == "app1" else True,
         timeout_seconds=1,
-        patience_seconds=300,
+        max_wait_seconds=300,
     )
     assert time.monotonic() - started < 100
     hanging.set()
@@ -150,7 +150,7 @@ def test_only_connected_hosts_get_the_longest_timeout() -> None:
         # app1 must outlast a stall of this process, or it would respond before its timeout is checked.
         lambda target: finished.wait(1 if target.name == "app0" else 30),
         timeout_seconds=0.01,
-        patience_seconds=0.02,
+        max_wait_seconds=0.02,
         is_connected=lambda name: name == "app0",
         connected_seconds=60,
     )
@@ -180,13 +180,13 @@ def test_answers_of_names_every_host_that_failed() -> None:
         "app3": CommandError("app3", "true", 3, "one\ntwo\n"),
     }
     with pytest.raises(FailedError) as caught:
-        answers_of(outcomes, doing="Shipping")
+        require_all(outcomes, activity="Shipping")
     assert "Shipping failed on 2 of 3 hosts" in caught.value.message
     assert all(
         text in str(caught.value) for text in ("app1: it is down", "app3: `true` exited with code 3", "two")
     )
     assert "app2" not in str(caught.value)
-    assert answers_of({"app2": "fine"}, doing="Shipping") == {"app2": "fine"}
+    assert require_all({"app2": "fine"}, activity="Shipping") == {"app2": "fine"}
 
 
 # --- commands ----------------------------------------

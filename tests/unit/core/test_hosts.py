@@ -12,7 +12,13 @@ from bulkhead.config.tiers import TIERS
 from bulkhead.errors import RefusedError, SettingsError, UnreachableError
 from bulkhead.node.postgres_backup.plan import Backup
 from bulkhead.operations.commands.hosts import leftovers
-from bulkhead.operations.commands.hosts.plan import MEMBERSHIPS, Plan, make, make_tier_removal, memberships_of
+from bulkhead.operations.commands.hosts.plan import (
+    MEMBERSHIPS,
+    Plan,
+    build_plan,
+    memberships_of,
+    plan_tier_removal,
+)
 from bulkhead.operations.commands.hosts.run import names_of, tiers_in
 from bulkhead.operations.skeleton.membership import ADD, REMOVE, REPLACE
 from bulkhead.operations.skeleton.survey import Machine, State, Survey, retirements, without
@@ -72,7 +78,7 @@ def survey(
 
 def refusal(command: str, names: str, cluster: Survey) -> str:
     with pytest.raises(RefusedError) as refused:
-        make(command, names_of(names), cluster)
+        build_plan(command, names_of(names), cluster)
     return str(refused.value)
 
 
@@ -82,15 +88,15 @@ def test_every_tier_has_a_membership() -> None:
 
 def test_new_host_is_announced_converged_and_joined() -> None:
     cluster = survey(app_servers=["app1", "app2", "app3"], new=["app3"])
-    assert make(ADD, ["app3"], cluster) == Plan(announce=True, converge=True, join=("app3",))
+    assert build_plan(ADD, ["app3"], cluster) == Plan(announce=True, converge=True, join=("app3",))
 
 
 def test_all_new_hosts_join_because_the_converge_sets_them_up() -> None:
-    assert make(ADD, ["db4"], survey(databases=FIVE, new=["db4", "db5"])).join == ("db4", "db5")
+    assert build_plan(ADD, ["db4"], survey(databases=FIVE, new=["db4", "db5"])).join == ("db4", "db5")
 
 
 def test_unreachable_host_is_left_out_of_the_converge() -> None:
-    assert make(REPLACE, ["app1"], survey(wiped=["app1"], dead=["worker2"])).skipped == ("worker2",)
+    assert build_plan(REPLACE, ["app1"], survey(wiped=["app1"], dead=["worker2"])).skipped == ("worker2",)
 
 
 def test_member_cannot_join_while_another_is_down() -> None:
@@ -108,25 +114,27 @@ def test_adding_beside_a_member_outside_the_inventory_points_to_remove() -> None
 
 
 def test_replacement_loses_its_old_membership_first() -> None:
-    plan = make(REPLACE, ["db2", "mq3"], survey(wiped=["db2", "mq3"]))
+    plan = build_plan(REPLACE, ["db2", "mq3"], survey(wiped=["db2", "mq3"]))
     assert (set(plan.forget), plan.join, plan.announce) == ({"db2", "mq3"}, ("db2", "mq3"), False)
 
 
 def test_interrupted_replacement_keeps_its_new_membership() -> None:
     cluster = survey()
     machines = {**cluster.machines, "db2": Machine(State.NEW, frozenset({"databases"}))}
-    assert make(REPLACE, ["db2"], replace(cluster, machines=machines)) == Plan(converge=True, join=("db2",))
+    assert build_plan(REPLACE, ["db2"], replace(cluster, machines=machines)) == Plan(
+        converge=True, join=("db2",)
+    )
 
 
 def test_replacement_at_another_address_is_announced() -> None:
     cluster = survey(wiped=["lb1"])
-    assert make(
+    assert build_plan(
         REPLACE, ["lb1"], replace(cluster, addresses={**cluster.addresses, "lb1": "192.0.2.9"})
     ).announce
 
 
 def test_live_host_is_retired_before_its_replacement() -> None:
-    assert make(REPLACE, ["db2"], survey()) == Plan(retire=("db2",))
+    assert build_plan(REPLACE, ["db2"], survey()) == Plan(retire=("db2",))
 
 
 def test_replacement_needs_a_machine() -> None:
@@ -139,13 +147,13 @@ def test_old_machine_that_still_runs_is_refused() -> None:
 
 
 def test_first_run_of_a_removal_does_not_converge() -> None:
-    assert make(REMOVE, ["app1"], survey()) == Plan(retire=("app1",))
-    assert make(REMOVE, ["app1"], survey(dead=["app1"])) == Plan(forget=("app1",))
+    assert build_plan(REMOVE, ["app1"], survey()) == Plan(retire=("app1",))
+    assert build_plan(REMOVE, ["app1"], survey(dead=["app1"])) == Plan(forget=("app1",))
 
 
 def test_member_outside_the_inventory_is_removed_and_its_successor_joins() -> None:
     cluster = survey(databases=FIVE[:4], new=["db4"], deleted=["db3"])
-    assert make(REMOVE, ["db3"], cluster) == Plan(
+    assert build_plan(REMOVE, ["db3"], cluster) == Plan(
         forget=("db3",), announce=True, converge=True, join=("db4",)
     )
 
@@ -163,7 +171,9 @@ def test_downtime_is_announced_only_for_fewer_databases() -> None:
 
 
 def test_five_members_shrink_to_three() -> None:
-    assert make(REMOVE, ["db4", "db5"], survey(databases=FIVE, dead=["db5"])) == Plan(("db5",), ("db4",))
+    assert build_plan(REMOVE, ["db4", "db5"], survey(databases=FIVE, dead=["db5"])) == Plan(
+        ("db5",), ("db4",)
+    )
 
 
 @pytest.mark.parametrize(
@@ -200,7 +210,7 @@ def test_filer_leaves_only_without_volumes() -> None:
 
     assert "volumes.evacuate volume1" in refusal(REMOVE, "nfs1", cluster("read_only"))
     assert "`volumes`" in refusal(REMOVE, "nfs1", cluster("retired"))
-    assert make(REMOVE, ["nfs2"], cluster("active")).retire == ("nfs2",)
+    assert build_plan(REMOVE, ["nfs2"], cluster("active")).retire == ("nfs2",)
 
 
 def test_backup_host_leaves_once_another_has_a_backup() -> None:
@@ -212,13 +222,13 @@ def test_backup_host_leaves_once_another_has_a_backup() -> None:
         1, True, 0, (backups.Repository("backup2", (backup,), 1, None, "", ""),), None, None
     )
     nodes = {**cluster.nodes, "db1": replace(cluster.nodes["db1"], backups=state)}
-    assert make(REMOVE, ["backup1"], replace(cluster, nodes=nodes)).retire == ("backup1",)
+    assert build_plan(REMOVE, ["backup1"], replace(cluster, nodes=nodes)).retire == ("backup1",)
 
 
 def test_unknown_name_is_an_error_unless_the_ledger_has_it() -> None:
     with pytest.raises(SettingsError):
-        make(REMOVE, ["app7"], survey())
-    assert make(REMOVE, ["app7"], replace(survey(), retired={"app7": {}})).converge
+        build_plan(REMOVE, ["app7"], survey())
+    assert build_plan(REMOVE, ["app7"], replace(survey(), retired={"app7": {}})).converge
 
 
 def test_join_cancels_a_retirement() -> None:
@@ -244,12 +254,12 @@ def test_slot_names_follow_patroni() -> None:
 
 def test_host_leaves_one_tier_and_keeps_the_others() -> None:
     cluster = survey(databases=FIVE[:4], new=["db4"], app_servers=["app1", "db1"])
-    assert make_tier_removal(["db1"], ["databases"], cluster) == Plan(retire=("db1",), tiers=("databases",))
+    assert plan_tier_removal(["db1"], ["databases"], cluster) == Plan(retire=("db1",), tiers=("databases",))
 
 
 def test_second_run_for_a_tier_adds_the_successor_and_forgets_nothing() -> None:
     cluster = survey(app_servers=["app2", "app3"], new=["app3"], builders=["app1"])
-    plan = make_tier_removal(["app1"], ["app_servers"], cluster)
+    plan = plan_tier_removal(["app1"], ["app_servers"], cluster)
     assert (plan.converge, plan.join, plan.forget, plan.retire) == (True, ("app3",), (), ())
 
 
@@ -258,19 +268,19 @@ def test_member_cannot_skip_the_first_run_for_a_tier() -> None:
     groups = {**cluster.inventory.groups, "databases": ("db2", "db3", "db4")}
     cluster = replace(cluster, inventory=replace(cluster.inventory, groups=groups))
     with pytest.raises(RefusedError, match="still a member of etcd"):
-        make_tier_removal(["db1"], ["databases"], cluster)
+        plan_tier_removal(["db1"], ["databases"], cluster)
 
 
 def test_last_tier_of_a_host_needs_a_full_removal() -> None:
     with pytest.raises(RefusedError) as refused:
-        make_tier_removal(["app1"], ["app_servers"], survey())
+        plan_tier_removal(["app1"], ["app_servers"], survey())
     assert refused.value.hint.endswith("host.remove app1")
 
 
 def test_application_host_keeps_its_local_haproxy() -> None:
     cluster = survey(app_servers=["lb1", "lb2"], variables={"virtual_addresses": []})
     with pytest.raises(RefusedError, match="local HAProxy"):
-        make_tier_removal(["lb1"], ["load_balancers"], cluster)
+        plan_tier_removal(["lb1"], ["load_balancers"], cluster)
 
 
 @pytest.mark.parametrize("option", ["", "database", "databases,"])

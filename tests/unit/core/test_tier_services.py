@@ -80,7 +80,7 @@ def test_only_workers_that_the_operation_drained_are_started():
 class Caches:
     def __init__(self, *, takes_over=True):
         replica = CacheMember(False, "cache1", True, 0, 0, "cache1")
-        self.state = {"cache1": replace(replica, leads=True), "cache2": replica}
+        self.state = {"cache1": replace(replica, is_primary=True), "cache2": replica}
         self.takes_over, self.log = takes_over, []
 
     def members(self, hosts):
@@ -94,7 +94,7 @@ class Caches:
     def work(self, host, command, _seconds):
         self.log.append(f"{'stop' if command == caches.STOP else 'start'} {host}")
         if command == caches.STOP:
-            self.state = {"cache2": replace(self.state["cache2"], leads=self.takes_over)}
+            self.state = {"cache2": replace(self.state["cache2"], is_primary=self.takes_over)}
 
 
 def test_cache_primary_goes_last_and_hands_over_while_requests_wait():

@@ -51,7 +51,7 @@ class Cluster:
     def inspect(self) -> Mapping[str, HostFacts]:
         base = cluster_of(NAMES, self.leader)
         cluster_members = tuple(
-            member if member.leads else replace(member, **self.changes.get(member.name, {}))
+            member if member.is_primary else replace(member, **self.changes.get(member.name, {}))
             for member in base.members
         )
         cluster = replace(base, members=cluster_members, paused=self.paused)
@@ -276,7 +276,7 @@ def test_only_one_host_and_no_reboot(environment: Inventory, cluster: Cluster) -
         (
             {
                 "db3": replace(
-                    Cluster().inspect()["db3"], etcd=Etcd(healthy=False, leads=False, reason="slow")
+                    Cluster().inspect()["db3"], etcd=Etcd(healthy=False, is_leader=False, reason="slow")
                 )
             },
             "etcd is not healthy on db3",

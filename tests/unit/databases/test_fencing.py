@@ -9,7 +9,7 @@ from cluster_fakes import inventory
 from bulkhead.cluster import patroni
 from bulkhead.config.fence import Fence, FencedHost
 from bulkhead.errors import RefusedError
-from bulkhead.operations.commands.databases.promote import make_plan
+from bulkhead.operations.commands.databases.promote import build_plan
 from bulkhead.operations.tiers.databases.stored import Stored
 from bulkhead.status.host_facts import Etcd, HostFacts
 from plugins.filter.fencing import fencing_record
@@ -22,7 +22,7 @@ DATA = "/var/lib/etcd/default/member"
 
 def plan(disks, *, alone=False, **changes):
     nodes = {name: replace(HostFacts(name), **changes.get(name, {})) for name in ("db1", "db2", "db3")}
-    return make_plan(inventory(), "db3", disks, nodes, alone=alone)
+    return build_plan(inventory(), "db3", disks, nodes, alone=alone)
 
 
 def test_lost_members_are_fenced_and_rebuilt_ones_are_not():
@@ -37,7 +37,7 @@ def test_hosts_that_miss_the_fence_are_named():
 
 
 PRIMARY = {"patroni": patroni.PatroniState("primary", "running", patroni.PostgresCluster((), False, None))}
-QUORUM = {"etcd": Etcd(healthy=True, leads=False, reason="")}
+QUORUM = {"etcd": Etcd(healthy=True, is_leader=False, reason="")}
 
 
 @pytest.mark.parametrize(

@@ -20,8 +20,8 @@ CLUSTER = {
 
 def test_members() -> None:
     leader, standby, third = patroni.parse_cluster(CLUSTER).members
-    assert (leader.leads, leader.running, leader.timeline, leader.lag_bytes) == (True, True, 2, None)
-    assert (standby.leads, standby.synchronous, standby.lag_bytes) == (False, True, 4096)
+    assert (leader.is_primary, leader.running, leader.timeline, leader.lag_bytes) == (True, True, 2, None)
+    assert (standby.is_primary, standby.synchronous, standby.lag_bytes) == (False, True, 4096)
     assert (third.running, third.synchronous, third.lag_bytes, third.timeline) == (False, False, None, None)
     assert third.pending_restart
 

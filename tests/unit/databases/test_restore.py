@@ -263,7 +263,7 @@ def test_rollback_is_refused_once_the_old_primary_is_cloned(
 def test_nothing_is_archived_without_a_primary(
     restore: Callable[..., list[str]], databases: Databases, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    databases.members["db1"] = replace(databases.members["db1"], leads=False)
+    databases.members["db1"] = replace(databases.members["db1"], is_primary=False)
     assert not {"archive db1", "back up present db1"} & set(restore("2 hours ago"))
     assert "There is no primary" in capsys.readouterr().out
 

@@ -93,7 +93,7 @@ class SimulatedHost:
         monkeypatch.setattr(journal, "last_output", lambda _unit: "")
         monkeypatch.setattr(instances, "CLOSE_SECONDS", 0)
         monkeypatch.setattr(services, "ACCEPT_SECONDS", 0)
-        monkeypatch.setattr(services.Pool, "ask_ready", services.Service.ask_ready)
+        monkeypatch.setattr(services.Pool, "check_ready", services.Service.check_ready)
         monkeypatch.setattr(services.Pool, "is_accepting", lambda pool, name: self.works(pool.unit(name)))
 
     # --- what happens to it ---

@@ -268,7 +268,7 @@ class Cluster:
         def built(release: str) -> Release:
             return Release(Manifest(release, "shop", "abi", "debian-13", SHA256, 7, 10, "b", "today"), store)
 
-        def ask_balancers(*_: Any) -> Any:
+        def read_balancers(*_: Any) -> Any:
             down = [name for name in servers if name in self.dead or not self.hosts[name].current]
             return balancers(servers, down=down, drained=self.drained, lbs=["lb1"]), {}
 
@@ -282,8 +282,8 @@ class Cluster:
             (SiteHold, "start", lambda _: self._hold("held")),
             (SiteHold, "give_up", lambda _: self._hold("maintenance")),
             (SiteHold, "release", lambda _: self._hold("pass")),
-            (facts, "ask_balancers", ask_balancers),
-            (drain, "ask_balancers", ask_balancers),
+            (facts, "read_balancers", read_balancers),
+            (drain, "read_balancers", read_balancers),
             (drain, "UP_SECONDS", 0),
             (drain, "SHARED_SECONDS", 0),
             (run, "Verifier", lambda *arguments, **_: Verifier(self, arguments[4].target.id)),

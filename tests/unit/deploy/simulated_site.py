@@ -54,7 +54,7 @@ class Site:
         patch.setattr(time, "sleep", self.sleep)
         patch.setattr(background, "Thread", lambda target, **_: SimpleNamespace(start=target))
         patch.setattr(verifier, "REPORT_SECONDS", 3600)
-        patch.setattr(verifier, "ask_balancers", lambda *_: (self.statistics(), {}))
+        patch.setattr(verifier, "read_balancers", lambda *_: (self.statistics(), {}))
         patch.setattr(outside, "get", lambda *_: outside.Page(200, ""))
         patch.setattr(visit.Browser, "open", lambda _, url: Page(url, *self.page(self.releases["app1"])))
 
@@ -90,7 +90,7 @@ class Site:
                 f"pool_{self.pool}",
                 host,
                 "down" if host in self.down else "up",
-                asked_again=self.retried[host],
+                retries=self.retried[host],
             )
             for host in self.releases
         ]

@@ -130,7 +130,7 @@ def test_failure_shows_the_last_lines_and_then_the_cause(builder, shop):
 
 def test_slow_step_is_reported_while_it_runs(monkeypatch):
     events, is_reported = [], threading.Event()
-    monkeypatch.setattr(steps, "PATIENCE_SECONDS", (0, 60))
+    monkeypatch.setattr(steps, "REMINDER_SECONDS", (0, 60))
     monkeypatch.setattr(steps, "report", lambda **event: (events.append(event), is_reported.set()))
     with steps.timed("slow"):
         assert is_reported.wait(60)

@@ -20,7 +20,7 @@ from bulkhead.node.peers import PeerGroup, write_json
 from bulkhead.node.platforms import this_platform
 from bulkhead.node.release import catch_up, host, marks, settings, switch, systemd, transfer
 from bulkhead.operations.commands.deploy import left_out
-from bulkhead.operations.commands.deploy.plan import DEPLOY, make_plan
+from bulkhead.operations.commands.deploy.plan import DEPLOY, build_plan
 from tests.unit.deploy import test_release_settings as releases
 from tests.unit.deploy.test_release_settings import CONVERGED, DEPLOYED, NEW, OLD, environment
 
@@ -225,7 +225,7 @@ def marked(monkeypatch, nodes, release=TARGET.id, failed=(), dead=(), **plan):
 
     monkeypatch.setattr(left_out, "call", reach)
     monkeypatch.setattr(left_out.facts, "listing", reach)
-    planned = make_plan(DEPLOY, TARGET, nodes, **plan)
+    planned = build_plan(DEPLOY, TARGET, nodes, **plan)
     connections, own = SimpleNamespace(map_hosts=map_hosts), {"app1": {}, "app2": {}}
     left_out.Marker(cluster_fakes.inventory(), connections, None, planned, own)(release, failed)
     return stored

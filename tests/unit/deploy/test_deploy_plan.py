@@ -10,12 +10,12 @@ from rollout_fakes import APPLICATION, NEW, OLD, POOLS, QUEUE, TARGET, balancers
 
 from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.operations.commands.deploy import plan_text
-from bulkhead.operations.commands.deploy.plan import DEPLOY, make_plan, sizes
+from bulkhead.operations.commands.deploy.plan import DEPLOY, build_plan, sizes
 from bulkhead.operations.commands.deploy.settings import settings_of
 from bulkhead.operations.commands.deploy.verification.verdict import Bounds
 from bulkhead.operations.tiers.app_servers import pools as app_servers_pools
 from bulkhead.operations.tiers.application.cluster import DeployCluster
-from bulkhead.operations.tiers.application.facts import DeployFacts, node_of, require_hosts, require_sound
+from bulkhead.operations.tiers.application.facts import DeployFacts, node_of, require_healthy, require_hosts
 from tests.unit.deploy.simulated_hosts import Host
 
 
@@ -48,13 +48,13 @@ def test_sizes_of_batches(total: int, spec: str, expected: list[int]) -> None:
 
 @pytest.mark.parametrize("broken", [{"consistent": False}, {"sha256": {NEW: "other", OLD: "o"}}])
 def test_inconsistent_host_is_switched_again_without_a_migration(broken: Mapping[str, Any]) -> None:
-    planned = make_plan(DEPLOY, TARGET, {"app1": node("app1", NEW, **broken)}, migrate=["migrate"])
+    planned = build_plan(DEPLOY, TARGET, {"app1": node("app1", NEW, **broken)}, migrate=["migrate"])
     assert (planned.hosts, planned.migrate) == (("app1",), ())
 
 
 def test_plan_shows_steps_deadlines_and_failure_policy() -> None:
     hosts = nodes(names(3), has_queues=True)
-    planned = make_plan(
+    planned = build_plan(
         DEPLOY,
         TARGET,
         hosts,
@@ -131,7 +131,7 @@ def cluster_facts(count: int = 3, **changes: Any) -> DeployFacts:
 
 
 def check(state: DeployFacts, pools: Any = POOLS, target: Any = TARGET, *, repairs: bool = False) -> None:
-    require_sound(state, target, pools, has_balancers=True, repairs=repairs)
+    require_healthy(state, target, pools, has_balancers=True, repairs=repairs)
 
 
 def refused(state: DeployFacts, pools: Any = POOLS, target: Any = TARGET) -> str:

@@ -9,7 +9,7 @@ import pytest
 from rollout_fakes import NEW, OLD, TARGET, node
 
 from bulkhead.operations.commands.deploy import prune
-from bulkhead.operations.commands.deploy.plan import DEPLOY, make_plan
+from bulkhead.operations.commands.deploy.plan import DEPLOY, build_plan
 
 
 def kept(store: Path) -> list[str]:
@@ -62,7 +62,7 @@ def test_releases_in_use_by_any_environment_are_kept(tmp_path: Path) -> None:
 
 def test_rollback_targets_of_all_hosts_are_spared() -> None:
     hosts = {"app1": node("app1", OLD, previous=A), "app2": node("app2", B, previous=C)}
-    assert prune.spared(make_plan(DEPLOY, TARGET, hosts)) == sorted([NEW, OLD, A, B, C])
+    assert prune.spared(build_plan(DEPLOY, TARGET, hosts)) == sorted([NEW, OLD, A, B, C])
 
 
 def test_failed_prune_of_the_store_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

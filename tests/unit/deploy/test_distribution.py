@@ -92,7 +92,7 @@ def test_failing_source_is_replaced() -> None:
 
 @pytest.mark.parametrize(("action", "count"), [("upload", 2), ("fetch", 3), ("ask", 3)])
 def test_slow_hosts_do_not_block_the_others(monkeypatch: pytest.MonkeyPatch, action: str, count: int) -> None:
-    for name, value in {"PATIENCE_SECONDS": 0.02, "POLL_SECONDS": 0.01, "DIRECT_BYTES": 1}.items():
+    for name, value in {"SOURCE_WAIT_SECONDS": 0.02, "POLL_SECONDS": 0.01, "DIRECT_BYTES": 1}.items():
         monkeypatch.setattr(sources, name, value)
     hosts, slots = Hosts(10), threading.Semaphore(count)
 

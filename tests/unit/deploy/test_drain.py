@@ -223,7 +223,7 @@ def test_idle_keep_alive_connections_are_not_sessions(output: str, count: int) -
 def test_statistics_are_cached_until_the_next_mark(monkeypatch: pytest.MonkeyPatch) -> None:
     reads: list[str] = []
     monkeypatch.setattr(app_servers_drain, "SHARED_SECONDS", 1000)
-    monkeypatch.setattr(app_servers_drain, "ask_balancers", lambda *_: (reads.append("again"), ({}, {}))[1])
+    monkeypatch.setattr(app_servers_drain, "read_balancers", lambda *_: (reads.append("again"), ({}, {}))[1])
     connections: Any = SimpleNamespace(map_hosts=lambda hosts, _: dict.fromkeys(host.name for host in hosts))
     cluster = app_servers_drain.Pools(SHOP, connections, connections)
     for _ in range(3):

@@ -14,7 +14,7 @@ from simulated_site import NEW, OLD
 from bulkhead.node.load_balancers.browser import LOOP
 from bulkhead.node.probes import pinned
 from bulkhead.node.tls import client_context
-from bulkhead.operations.tiers.application.probes import wrong_with
+from bulkhead.operations.tiers.application.probes import problem_in
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -72,12 +72,12 @@ def test_probe_sends_requests_and_follows_redirects_as_a_load_balancer(tmp_path,
     ],
 )
 def test_probe_responses_are_classified(row: list[Any], wrong: str) -> None:
-    assert wrong_with(row, "/readyz", NEW) == wrong
+    assert problem_in(row, "/readyz", NEW) == wrong
 
 
 def test_a_probe_of_an_application_without_health_checks() -> None:
     def wrong(status: int, path: str = "/") -> str:
-        return wrong_with([8001, path, status, 5, NEW, "", None], None, NEW, "shop.example")
+        return problem_in([8001, path, status, 5, NEW, "", None], None, NEW, "shop.example")
 
     assert wrong(302) == wrong(404) == wrong(400, "/api/") == ""
     assert wrong(400) == "/ returned 400 to Host shop.example: add it to ALLOWED_HOSTS"

@@ -23,7 +23,7 @@ def test_writable_directories_are_linked_idempotently(
     (tmp_path / "app/data/from-source").mkdir(parents=True)
     (tmp_path / "app/old").symlink_to("/mnt/older")
     for _ in range(2):
-        links.make(node, tmp_path)
+        links.create(node, tmp_path)
         for directory, target in node.links.items():
             assert os.readlink(tmp_path / "app" / directory) == target
     assert created == [*node.links.values()] * 2

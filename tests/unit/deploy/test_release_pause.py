@@ -18,7 +18,7 @@ BEFORE, AFTER = {(OLD, "red")}, {(NEW, "blue")}
 def host(tmp_path, monkeypatch):
     host = SimulatedHost(tmp_path, monkeypatch)
     host.ways = {}  # what the database says about each release
-    monkeypatch.setattr(services.Service, "ask_loaded", services.Service.ask_ready)
+    monkeypatch.setattr(services.Service, "check_loaded", services.Service.check_ready)
     monkeypatch.setattr(
         schema, "analyse", lambda _, release, *__, **___: SchemaPlan(host.ways.get(release, PAUSE))
     )

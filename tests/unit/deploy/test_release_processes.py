@@ -40,14 +40,14 @@ def properties(status: str, state: str = "active") -> dict[str, str]:
 def test_a_single_command_is_ready_when_it_runs_somewhere(status: str, ready: bool, systemd: Systemd) -> None:
     single = services.Single("forge", "bot", SERVICE, {})
     systemd.running.add(single.unit(OTHER))
-    assert single.ask_ready(CURRENT, properties(status))[0] is ready
-    assert not single.ask_ready(CURRENT, properties(status, "activating"))[0]
+    assert single.check_ready(CURRENT, properties(status))[0] is ready
+    assert not single.check_ready(CURRENT, properties(status, "activating"))[0]
 
 
 def test_stopped_previous_release_does_not_count_as_ready(systemd: Systemd) -> None:
     single = services.Single("forge", "bot", SERVICE, {})
     status = f"standby: release {OTHER} on this host runs the command"
-    assert not single.ask_ready(CURRENT, properties(status))[0]
+    assert not single.check_ready(CURRENT, properties(status))[0]
 
 
 def test_copies_get_distinct_unit_names() -> None:

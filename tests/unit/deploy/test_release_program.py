@@ -243,7 +243,7 @@ def test_one_poll_covers_all_pending_units(
     node: Any, systemd: Systemd, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     responses = iter([(False, "not yet"), (True, "")])
-    monkeypatch.setattr(services.Pool, "ask_ready", lambda *_: next(responses))
+    monkeypatch.setattr(services.Pool, "check_ready", lambda *_: next(responses))
     services.wait_ready(node.services, CURRENT)
     assert systemd.polls == 2  # all three, and then the pool alone
     ready = [line.split()[0] for line in capsys.readouterr().out.splitlines()]

@@ -9,7 +9,7 @@ from bulkhead.errors import FailedError
 from bulkhead.operations.commands.deploy import last_warnings
 from bulkhead.operations.releases.known_warnings import BUILD, PAGES, KnownWarnings
 from bulkhead.operations.releases.migrations import counted, in_entry, ledger_fields, shortened, that_ran
-from bulkhead.operations.tiers.application.checks import judge
+from bulkhead.operations.tiers.application.checks import enforce
 
 APPLIED = "".join(f"  Applying {'shop' if n else 'auth'}.{n:04}_change... OK\n" for n in range(227))
 
@@ -72,6 +72,6 @@ def test_deploy_that_fails_or_builds_nothing_forgets_no_warning(cluster, capsys)
 def test_known_finding_of_the_settings_is_counted_on_any_host():
     problem = {"check": "mail", "setting": "EMAIL_HOST", "message": "localhost", "is_certain": False}
     past, lines = [[{"event": "warned", "warnings": {"settings": ["mail: localhost"]}}]], []
-    judge(Checks(), "app2", [problem], lines.append, known=KnownWarnings(past))
+    enforce(Checks(), "app2", [problem], lines.append, known=KnownWarnings(past))
     assert len(lines) == 1
     assert "localhost" not in lines[0]

@@ -188,7 +188,7 @@ def test_retried_requests_count(site_with):
 
 def test_retries_survive_counter_resets_and_missed_readings():
     def counted(**counts):
-        return {lb: statistics([server("pool_web", "app1", "up", asked_again=n)]) for lb, n in counts.items()}
+        return {lb: statistics([server("pool_web", "app1", "up", retries=n)]) for lb, n in counts.items()}
 
     # lb1 kept counting, lb2 was reloaded, lb3 missed the first reading and lb4 the last.
     first, last = counted(lb1=100, lb2=100, lb4=7), counted(lb1=103, lb2=2, lb3=50)

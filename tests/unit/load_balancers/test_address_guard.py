@@ -58,7 +58,7 @@ class World:
                 )
                 other = self.names[name]
                 if self.joined(name, other) and other not in self.frozen:
-                    self.guards[other].hear_peer(name, self.now, guard.claim(self.now))
+                    self.guards[other].record_peer(name, self.now, guard.claim(self.now))
                 for witness, board in self.boards.items():
                     if self.joined(name, witness):
                         response = board.answer({"node": name, "owns": guard.claim(self.now)}, self.now)
@@ -66,7 +66,7 @@ class World:
                             peer: Claim(self.now - claim["age"], claim["owns"])
                             for peer, claim in response["claims"].items()
                         }
-                        guard.hear_witness(witness, claims, self.now)
+                        guard.record_witness(witness, claims, self.now)
 
     def cut_off(self, name: str, *others: str) -> None:
         self.cut |= {frozenset((name, other)) for other in others}
@@ -195,10 +195,10 @@ def test_without_witnesses_no_address_is_released() -> None:
 
 def test_unknown_senders_are_ignored(world: World) -> None:
     guard = world.guards["lb2"]
-    guard.hear_peer("lb9", world.now)
-    guard.hear_witness("eye9", {"lb1": Claim(world.now, {V: 1.0})}, world.now)
+    guard.record_peer("lb9", world.now)
+    guard.record_witness("eye9", {"lb1": Claim(world.now, {V: 1.0})}, world.now)
     assert "lb9" not in guard.direct
-    assert "eye9" not in guard.heard
+    assert "eye9" not in guard.last_contact
 
 
 def test_claim_of_an_unknown_address_is_ignored(world: World) -> None:
@@ -399,8 +399,8 @@ def three_peers(*cut: str) -> dict[str, set[str]]:
             }
             for other in peers[name]:
                 if "".join(sorted((name[-1], other[-1]))) not in cut:
-                    guards[other].hear_peer(name, now, guard.claim(now))
-                    guards[other].hear_witness(name, claims, now)
+                    guards[other].record_peer(name, now, guard.claim(now))
+                    guards[other].record_witness(name, claims, now)
     return {name: addresses for name, addresses in given_up.items() if addresses}
 
 

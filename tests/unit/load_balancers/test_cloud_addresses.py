@@ -13,8 +13,8 @@ from bulkhead.node.load_balancers import cloud_addresses
 from bulkhead.node.load_balancers.address_guard import Claim, Guard
 from bulkhead.node.load_balancers.cloud_addresses import (
     CONTEST_SECONDS,
-    LOOK,
     OWNER_POLL_SECONDS,
+    POLL,
     TAKE,
     Keeper,
 )
@@ -66,7 +66,7 @@ class World:
                     self.place = keeper.interface
                     self.taken.append(name)
                     keeper.took(self.now)
-                elif step == LOOK:
+                elif step == POLL:
                     keeper.looked(self.place, owners, self.now)
 
 
@@ -154,11 +154,11 @@ def test_a_report_from_before_a_freeze_moves_nothing() -> None:
 def test_guard_reports_owners_and_silent_peers() -> None:
     guard = Guard("lb1", ["lb2"], ["eye1"], [V, "internal"], 100.0)
     guard.tick(100.0, 100.0, {V})
-    guard.hear_peer("lb2", 100.0, {"internal": 5.0})
+    guard.record_peer("lb2", 100.0, {"internal": 5.0})
     assert guard.owners() == Owners(100.0, frozenset({V}), frozenset({"internal"}), frozenset())
     guard.tick(100.5, 100.5, {V})
     assert guard.owners().elsewhere == frozenset(), "a dead peer's claims expire before keepalived takes over"
-    guard.hear_witness("eye1", {"lb2": Claim(100.45, {"internal": 5.5})}, 100.5)
+    guard.record_witness("eye1", {"lb2": Claim(100.45, {"internal": 5.5})}, 100.5)
     assert guard.owners().elsewhere == {"internal"}, "heard through a witness"
     for at in (101.0, 101.5, 102.0):
         guard.tick(at, at, {V})

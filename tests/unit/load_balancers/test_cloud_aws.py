@@ -11,11 +11,11 @@ from typing import Any
 import boto3
 import pytest
 
-from bulkhead.cluster.aws import rights
+from bulkhead.cluster.aws import permissions
 from bulkhead.node.load_balancers import cloud_aws
 from bulkhead.node.load_balancers.cloud import CloudAddress, CloudError
 from bulkhead.node.load_balancers.cloud_addresses import connect
-from bulkhead.node.load_balancers.cloud_aws import RIGHTS, Aws
+from bulkhead.node.load_balancers.cloud_aws import PERMISSIONS, Aws
 from tests import aws_emulator
 
 aws_emulator.images()  # moto reads them once, when it is imported
@@ -121,13 +121,13 @@ def test_missing_credentials_are_reported_and_retried(vpc: Vpc, monkeypatch: pyt
 def test_permissions_match_the_api_calls() -> None:
     text = Path(cloud_aws.__file__).read_text()
     called = {name for name in dir(boto3.client("ec2", region_name=REGION)) if f'"{name}"' in text}
-    actions = {right.action.removeprefix("ec2:").lower() for right in RIGHTS}
+    actions = {right.action.removeprefix("ec2:").lower() for right in PERMISSIONS}
     assert {name.replace("_", "") for name in called} == actions
 
 
 @pytest.mark.parametrize("needed_by", [cloud_aws.ELASTIC, cloud_aws.ROUTED, cloud_aws.SECONDARY])
 def test_load_balancer_policy_grants_these_permissions(needed_by: str) -> None:
-    place = rights.Place("aws", REGION, "123456789012", "shop")
+    place = permissions.Place("aws", REGION, "123456789012", "shop")
     granted = {
         (
             action,
@@ -137,12 +137,12 @@ def test_load_balancer_policy_grants_these_permissions(needed_by: str) -> None:
                 if ":" in resource
             ),
         )
-        for statement in rights.host(place, "load_balancers", [needed_by])["Statement"]
+        for statement in permissions.host(place, "load_balancers", [needed_by])["Statement"]
         for action in statement["Action"]
         if action.startswith("ec2:")
     }
     assert granted == {
-        (right.action, frozenset(right.resources)) for right in RIGHTS if right.needed_by == needed_by
+        (right.action, frozenset(right.resources)) for right in PERMISSIONS if right.needed_by == needed_by
     }
 
 

@@ -48,7 +48,7 @@ from bulkhead.operations.commands.drills.faults import FAULTS
 from bulkhead.operations.commands.drills.load import DATABASE, KEPT, NEW
 from bulkhead.operations.commands.drills.page import Report
 from bulkhead.operations.commands.drills.recovery import HEAL, back
-from bulkhead.operations.commands.drills.run import DrillRequest, operate, require_meant
+from bulkhead.operations.commands.drills.run import DrillRequest, operate, require_live_flag
 from bulkhead.operations.commands.drills.scene import clients_of
 from bulkhead.operations.commands.drills.watch import ClaimReader, neighbours
 from bulkhead.operations.skeleton.containers import Nodes
@@ -159,7 +159,7 @@ def test_dropped_connections_are_counted_by_kind_and_owner() -> None:
 
 
 def judged(recording: seen.Recording, name: str, **limits: float) -> dict[str, budgets.Line]:
-    return {line.name: line for line in budgets.judge(recording, FAULTS[name], {**LIMITS, **limits})}
+    return {line.name: line for line in budgets.evaluate(recording, FAULTS[name], {**LIMITS, **limits})}
 
 
 def test_freeze_is_judged_by_its_gap_not_by_unavoidable_failures() -> None:
@@ -225,17 +225,17 @@ def test_invalid_budget_is_named(name: str, value: Any) -> None:
 def test_undo_timer_starts_before_the_fault() -> None:
     for name, fault in FAULTS.items():
         if fault.undo:
-            command = faults.strike(fault, ["192.0.2.12", "fd00::12"], 40)
+            command = faults.inject_command(fault, ["192.0.2.12", "fd00::12"], 40)
             timer, _, struck = command.partition("--on-active=40s")
-            assert fault.strike.splitlines()[0] not in timer, name
-            assert fault.strike.splitlines()[0] in struck, name
+            assert fault.injection.splitlines()[0] not in timer, name
+            assert fault.injection.splitlines()[0] in struck, name
             assert "{drops" not in command, name
             subprocess.run(["sh", "-n", "-c", command], check=True)
             assert fault.undo in faults.undo(), name
 
 
 def test_a_partition_drops_both_ways_and_each_peer() -> None:
-    command = faults.strike(FAULTS["lb.partition"], ["192.0.2.12", "fd00::12"], 40)
+    command = faults.inject_command(FAULTS["lb.partition"], ["192.0.2.12", "fd00::12"], 40)
     for field in ("saddr", "daddr"):
         assert f"ip {field} 192.0.2.12 drop; ip6 {field} fd00::12 drop" in command
 
@@ -244,7 +244,8 @@ def test_a_partition_drops_both_ways_and_each_peer() -> None:
 def test_partition_blocks_the_peers_until_it_is_undone() -> None:
     """The real rules, and the real kernel."""
     inject = (
-        "nft" + faults.strike(FAULTS["lb.partition"], ["127.0.0.2", "fd00::12"], 40).rpartition("\nnft")[2]
+        "nft"
+        + faults.inject_command(FAULTS["lb.partition"], ["127.0.0.2", "fd00::12"], 40).rpartition("\nnft")[2]
     )
     probe = (
         'python3 -c \'import socket; s = socket.socket(2, 2); s.bind(("127.0.0.2", 0)); s.settimeout(0.3); '
@@ -270,16 +271,16 @@ def lab(**variables: Any) -> Inventory:
 
 
 def test_drill_outside_a_lab_requires_live() -> None:
-    require_meant(lab(), DrillRequest("lb.freeze"))
-    require_meant(make_inventory(), DrillRequest("lb.freeze", live="example"))
-    require_meant(make_inventory(), DrillRequest(HEAL))
+    require_live_flag(lab(), DrillRequest("lb.freeze"))
+    require_live_flag(make_inventory(), DrillRequest("lb.freeze", live="example"))
+    require_live_flag(make_inventory(), DrillRequest(HEAL))
     with pytest.raises(RefusedError, match="not a lab") as refused:
-        require_meant(make_inventory(), DrillRequest("lb.freeze"))
+        require_live_flag(make_inventory(), DrillRequest("lb.freeze"))
     assert "--live example" in refused.value.hint
     with pytest.raises(SettingsError, match="'production'"):
-        require_meant(make_inventory(), DrillRequest("lb.freeze", live="production"))
+        require_live_flag(make_inventory(), DrillRequest("lb.freeze", live="production"))
     with pytest.raises(SettingsError, match="lab"):
-        require_meant(lab(), DrillRequest("lb.freeze", live="example"))
+        require_live_flag(lab(), DrillRequest("lb.freeze", live="example"))
 
 
 @pytest.mark.parametrize(
@@ -356,7 +357,7 @@ class Stage:
     @contextlib.contextmanager
     def watch(self) -> Iterator[Any]:
         self.log.append("watch")
-        yield SimpleNamespace(claims=frozen().claims, reached=[], heard=lambda: {"lb1", "lb2"})
+        yield SimpleNamespace(claims=frozen().claims, reached=[], reporting_hosts=lambda: {"lb1", "lb2"})
         self.log.append("watched")
 
     @contextlib.contextmanager
@@ -373,8 +374,8 @@ class Stage:
         finally:
             self.log.append("unloaded")
 
-    def strike(self, _fault: faults.Fault, host: str, seconds: int) -> None:
-        self.log.append(f"strike {host} for {seconds}")
+    def inject(self, _fault: faults.Fault, host: str, seconds: int) -> None:
+        self.log.append(f"inject {host} for {seconds}")
         self.struck = True
         self.balancers.where.update(public1="lb2", internal="lb2")
 
@@ -408,7 +409,7 @@ def drill(stage: Stage, name: str = "lb.freeze", *, dry_run: bool = False, **lim
 
 
 def order(stage: Stage) -> list[str]:
-    steps = ("looks", "ready", "watch", "load", "strike", "repair", "unloaded", "hold", "watched")
+    steps = ("looks", "ready", "watch", "load", "inject", "repair", "unloaded", "hold", "watched")
     return [line for line in stage.log if line.startswith(steps)]
 
 
@@ -420,7 +421,7 @@ def entries(stage: Stage) -> list[dict[str, Any]]:
 def test_steps_run_in_order_and_addresses_move_back(stage: Stage) -> None:
     assert drill(stage) == 0
     assert order(stage) == [
-        "looks", "ready", "watch", "load 60", "strike lb1 for 10", "repair lb1", "unloaded", "watched",
+        "looks", "ready", "watch", "load 60", "inject lb1 for 10", "repair lb1", "unloaded", "watched",
         "hold public1 on lb2", "hold internal on lb2", "looks",
     ]  # fmt: skip
     assert stage.balancers.where == {"public1": "lb1", "public2": "lb2", "internal": "lb1"}
@@ -456,14 +457,14 @@ def test_unready_standby_is_refused(stage: Stage) -> None:
     stage.balancers.told["lb2"] = replace(stage.balancers.told["lb2"], configuration={"haproxy.cfg": "b"})
     with pytest.raises(RefusedError, match="configuration"):
         drill(stage)
-    assert "strike" not in " ".join(stage.log)
+    assert "inject" not in " ".join(stage.log)
 
 
 def test_failing_baseline_load_injects_no_fault(stage: Stage) -> None:
     stage.lost = ["status 429"]
     with pytest.raises(RefusedError, match="429"):
         drill(stage)
-    assert "strike" not in " ".join(stage.log)
+    assert "inject" not in " ".join(stage.log)
 
 
 def test_a_dry_run_changes_nothing(stage: Stage) -> None:
@@ -482,7 +483,7 @@ def test_signal_undoes_the_fault(stage: Stage, number: signal.Signals) -> None:
     with pytest.raises(CancelledError, match="fault on lb1 was undone") as stopped:
         drill(stage)
     assert "bulkhead lb.failback" in stopped.value.hint
-    assert order(stage)[-3:] == ["strike lb1 for 10", "repair lb1", "unloaded"]
+    assert order(stage)[-3:] == ["inject lb1 for 10", "repair lb1", "unloaded"]
     assert entries(stage)[-1]["result"] == "CancelledError"
     assert handlers == [
         signal.getsignal(stop_signal) for stop_signal in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -764,7 +765,7 @@ def test_lab_is_detected_from_its_variables() -> None:
 
 
 def report(recording: seen.Recording, **limits: float) -> Report:
-    lines = budgets.judge(recording, FAULTS["lb.freeze"], {**LIMITS, **limits})
+    lines = budgets.evaluate(recording, FAULTS["lb.freeze"], {**LIMITS, **limits})
     return Report("lb.freeze", "lab", "lb1 stands still.", "it thaws", "60 requests/s", recording, lines)
 
 

@@ -32,7 +32,7 @@ from bulkhead.operations.tiers.load_balancers.balancers import Carried, HandOver
 from bulkhead.operations.tiers.load_balancers.move import Move
 from bulkhead.operations.tiers.load_balancers.neighbours import NeighbourTable
 from bulkhead.operations.tiers.load_balancers.readiness import require_ready
-from bulkhead.status.outside import Answer
+from bulkhead.status.outside import AddressCheck
 
 V1, V2, INTERNAL = (vip.address for vip in EVERYWHERE)
 
@@ -56,7 +56,7 @@ def fail_back(
 
 def fail_over(environment: Inventory, pair: Balancers, operand: str | None) -> None:
     wanted = Operation(environment, "lb.failover", yes=True)
-    failover_command.run(wanted, pair, partial(move.away, operand), what=operand, seconds=1)
+    failover_command.run(wanted, pair, partial(move.away, operand), target=operand, seconds=1)
 
 
 def maintain(
@@ -159,10 +159,10 @@ def test_failed_reload_is_only_reported(environment: Inventory, capsys: pytest.C
     pair.told["lb1"] = replace(pair.told["lb1"], worker_seconds=660)
     pair.open = {V2: {"443": 2}}
 
-    def farewell(host: str) -> None:
+    def end_keep_alive(host: str) -> None:
         raise FailedError(f"{host}: its HAProxy is down")
 
-    pair.farewell = farewell
+    pair.end_keep_alive = end_keep_alive
     fail_back(environment, pair, seconds=1)
     output = capsys.readouterr().out
     assert "lb1 could not ask its clients to reconnect: lb1: its HAProxy is down" in output
@@ -268,7 +268,7 @@ def test_unreachable_old_owner_drains_until_the_deadline(
     assert '"cut": null' in ledger_text(environment)
 
 
-@pytest.mark.parametrize("method", ["drop", "farewell"])
+@pytest.mark.parametrize("method", ["drop", "end_keep_alive"])
 def test_lost_lock_stops_the_drain(environment: Inventory, method: str) -> None:
     pair = Balancers(public2="lb1")
     pair.told["lb1"] = replace(pair.told["lb1"], worker_seconds=660)
@@ -436,14 +436,14 @@ def test_partly_set_hold_is_removed(environment: Inventory) -> None:
 
 def test_unresponsive_address_fails_the_move(environment: Inventory) -> None:
     pair = Balancers(public2="lb1")
-    pair.answer = Answer(None, 100, "connection refused")
+    pair.answer = AddressCheck(None, 100, "connection refused")
     with pytest.raises(FailedError, match="public2 is on lb2, but does not respond: connection refused"):
         fail_back(environment, pair)
 
 
 def test_status_503_counts_as_a_response(environment: Inventory) -> None:
     pair = Balancers(public2="lb1")
-    pair.answer = Answer(503, 3)
+    pair.answer = AddressCheck(503, 3)
     fail_back(environment, pair)
     assert pair.where == HOME
 
@@ -839,7 +839,7 @@ class FakeSsh:
 
 def test_neighbour_tables_tolerate_an_unreachable_host(environment: Inventory) -> None:
     ssh = FakeSsh('[{"address": "02:00:00:00:00:03"}]\n[]\n', silent="app2")
-    tables = real_balancers(environment, ssh).wires()
+    tables = real_balancers(environment, ssh).neighbour_tables()
     assert {host for host, _ in ssh.asked} == set(environment.everyone)
     assert tables["app2"] is None
     assert tables["app1"] == NeighbourTable(frozenset({"02:00:00:00:00:03"}), {})
@@ -854,7 +854,7 @@ def test_controller_is_included_if_it_is_on_the_same_link(
     (tmp_path / "ip").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     real = real_balancers(environment, FakeSsh("[]\n[]\n", silent=""))
-    tables = real.wires()
+    tables = real.neighbour_tables()
     assert tables.get("this machine") == (
         NeighbourTable(frozenset(), {V1: "02:00:00:00:00:02"}) if is_included else None
     )

@@ -37,7 +37,7 @@ def fail_back(
 
 def fail_over(environment: Inventory, pair: Balancers, operand: str | None) -> None:
     wanted = Operation(environment, "lb.failover", yes=True)
-    failover.run(wanted, pair, partial(move.away, operand), what=operand, seconds=1)
+    failover.run(wanted, pair, partial(move.away, operand), target=operand, seconds=1)
 
 
 def maintain(
@@ -74,13 +74,13 @@ def trio(**owners: str) -> Balancers:
 def test_plan_runs_each_query_once(environment: Inventory) -> None:
     pair = Balancers(public2="lb1")
     fail_back(environment, pair, dry_run=True)
-    assert pair.asked == ["look", "tell", "wires"]
+    assert pair.asked == ["look", "tell", "neighbour_tables"]
 
 
 def test_plan_of_a_restart_checks_the_invariants_once(environment: Inventory) -> None:
     pair = Balancers()
     maintain(environment, pair, "restart", dry_run=True)
-    assert [question for question in pair.asked if question != "look"] == ["tell", "wires"]
+    assert [question for question in pair.asked if question != "look"] == ["tell", "neighbour_tables"]
 
 
 def test_stale_neighbour_entry_is_refused(environment: Inventory) -> None:
@@ -100,15 +100,15 @@ def test_stale_neighbour_entry_is_refused(environment: Inventory) -> None:
 def test_stale_entry_that_clears_in_time_is_accepted(environment: Inventory) -> None:
     pair = Balancers(public2="lb1")
     pair.neighbours = {"app1": {V1: MACS["lb2"]}}
-    wires, polls = pair.wires, []
+    neighbour_tables, polls = pair.neighbour_tables, []
 
     def poll_neighbours() -> Any:
         polls.append(1)
         if len(polls) == 3:
             pair.neighbours = {}
-        return wires()
+        return neighbour_tables()
 
-    pair.wires = poll_neighbours
+    pair.neighbour_tables = poll_neighbours
     fail_back(environment, pair)
     assert pair.where == HOME
 
@@ -216,14 +216,14 @@ def test_final_check_waits_for_neighbour_tables(
     environment: Inventory, capsys: pytest.CaptureFixture[str]
 ) -> None:
     pair = Balancers(public2="lb1")
-    wires, polls = pair.wires, []
+    neighbour_tables, polls = pair.neighbour_tables, []
 
     def poll_neighbours() -> Any:
         polls.append(1)
         pair.neighbours = {"app1": {V2: MACS["lb1"]}} if len(polls) < 4 else {}
-        return wires()
+        return neighbour_tables()
 
-    pair.wires = poll_neighbours
+    pair.neighbour_tables = poll_neighbours
     fail_back(environment, pair)
     assert len(polls) == 4
     assert "All load balancer checks passed." in capsys.readouterr().out
@@ -286,7 +286,7 @@ def test_interrupted_final_check_reports_the_moves(environment: Inventory) -> No
     def interrupted() -> Any:
         raise KeyboardInterrupt
 
-    breaks_after(pair, lambda: setattr(pair, "wires", interrupted))
+    breaks_after(pair, lambda: setattr(pair, "neighbour_tables", interrupted))
     with pytest.raises(CancelledError, match="Moved: public2"):
         fail_back(environment, pair)
 

@@ -351,6 +351,6 @@ def test_conntrack_table_is_sized_for_haproxy(tmp_path: Path, monkeypatch: pytes
     monkeypatch.setattr(hand_over, "MEMBERS", members)
     monkeypatch.setattr(hand_over, "families", set)
     table.write_text("65536\n")
-    assert hand_over.wrong_settings()[table] == "80000"
+    assert hand_over.unmet_sysctls()[table] == "80000"
     table.write_text("262144\n")
-    assert table not in hand_over.wrong_settings(), "a larger table stays"
+    assert table not in hand_over.unmet_sysctls(), "a larger table stays"

@@ -38,7 +38,7 @@ def test_process_information_is_parsed() -> None:
 def test_a_server() -> None:
     parsed = parse_server("UP")
     assert (parsed.backend, parsed.name, parsed.sessions, parsed.queued) == ("pool_web", "app1", 5, 2)
-    assert (parsed.check, parsed.seconds_in_state, parsed.asked_again) == ("L7STS/503", 99, 3)
+    assert (parsed.check, parsed.seconds_in_state, parsed.retries) == ("L7STS/503", 99, 3)
 
 
 @pytest.mark.parametrize(

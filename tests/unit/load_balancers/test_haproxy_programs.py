@@ -114,10 +114,10 @@ def test_first_responding_peer_is_used(capsys: pytest.CaptureFixture[str]) -> No
             raise TimeoutError("timed out")
         return state(server("pool_web/app1", 8))
 
-    taken, name = marks.first_answer({"peers": [{"name": "dead"}, {"name": "alive"}]}, answer)
+    taken, name = marks.first_response({"peers": [{"name": "dead"}, {"name": "alive"}]}, answer)
     assert (list(taken), name) == (["pool_web/app1"], "alive")
     assert "cannot read the marks of dead: timed out" in capsys.readouterr().err
-    assert marks.first_answer({"peers": [{"name": "dead"}]}, answer) == ({}, "")
+    assert marks.first_response({"peers": [{"name": "dead"}]}, answer) == ({}, "")
 
 
 @pytest.mark.parametrize(
@@ -166,7 +166,7 @@ def test_rejected_key_does_not_block_the_others(tmp_path: Path, monkeypatch: pyt
         return "no such key\n" if "/bad" in command else ""
 
     monkeypatch.setattr(block, "MAPS", tmp_path)
-    monkeypatch.setattr(block, "ask", answer)
+    monkeypatch.setattr(block, "send_command", answer)
     with pytest.raises(block.Refusal, match=r"/bad 503`: no such key\. All other switches are active"):
         block.put("path", {"/bad": "503", r"/a;b\c": "429"})
     assert [command.split()[0] for command in asked] == ["prepare", "add", "add", "commit"]
@@ -177,14 +177,14 @@ def test_rejected_key_does_not_block_the_others(tmp_path: Path, monkeypatch: pyt
 def test_timeout_is_distinguished_from_a_stopped_haproxy(tmp_path: Path) -> None:
     path = str(tmp_path / "socket")
     with pytest.raises(runtime.NotRunningError):
-        runtime.ask(path, "show info")
+        runtime.send_command(path, "show info")
     with socket.socket(socket.AF_UNIX) as silent:
         silent.bind(path)
         silent.listen(1)
         with pytest.raises(runtime.LateError):
-            runtime.ask(path, "show info", seconds=0.1)
+            runtime.send_command(path, "show info", seconds=0.1)
     with pytest.raises(runtime.NotRunningError):
-        runtime.ask(path, "show info")
+        runtime.send_command(path, "show info")
 
 
 PROCESSES = """#<PID>          <type>          <reloads>       <uptime>        <version>
@@ -226,7 +226,7 @@ def test_old_workers_are_handled_after_a_timeout(tmp_path: Path, monkeypatch: py
             raise answer
         return answer
 
-    monkeypatch.setattr(old, "ask", ask)
+    monkeypatch.setattr(old, "send_command", ask)
     assert old.main([]) == 0
     assert not any(answers.values())
 

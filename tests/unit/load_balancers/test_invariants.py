@@ -17,8 +17,8 @@ V1 = EVERYWHERE[0].address  # on lb1
 @pytest.fixture
 def observed() -> Observations:
     pair = Balancers()
-    wires = {name: NeighbourTable(frozenset({mac}), {}) for name, mac in MACS.items()}
-    return Observations(EVERYWHERE, pair.inspect(), pair.hand_over_states(), wires, pair.command)
+    neighbour_tables = {name: NeighbourTable(frozenset({mac}), {}) for name, mac in MACS.items()}
+    return Observations(EVERYWHERE, pair.inspect(), pair.hand_over_states(), neighbour_tables, pair.command)
 
 
 def broken(observed: Observations) -> list[str]:
@@ -27,12 +27,17 @@ def broken(observed: Observations) -> list[str]:
 
 def test_healthy_pair_has_no_violations(observed: Observations) -> None:
     knows = NeighbourTable(frozenset({MACS["app1"]}), {V1: MACS["lb1"]})
-    assert broken(replace(observed, wires={**observed.wires, "app1": knows})) == []
+    assert broken(replace(observed, neighbour_tables={**observed.neighbour_tables, "app1": knows})) == []
 
 
 def test_host_without_a_neighbour_entry_is_no_violation(observed: Observations) -> None:
     assert not list(
-        neighbours_agree(replace(observed, wires={**observed.wires, "app1": NeighbourTable(frozenset(), {})}))
+        neighbours_agree(
+            replace(
+                observed,
+                neighbour_tables={**observed.neighbour_tables, "app1": NeighbourTable(frozenset(), {})},
+            )
+        )
     )
 
 
@@ -48,7 +53,7 @@ def test_two_owners_and_none(observed: Observations) -> None:
 
 def test_stale_neighbour_entry_is_a_violation(observed: Observations) -> None:
     stale = NeighbourTable(frozenset({MACS["app1"]}), {V1: MACS["lb2"]})
-    (message,) = broken(replace(observed, wires={**observed.wires, "app1": stale}))
+    (message,) = broken(replace(observed, neighbour_tables={**observed.neighbour_tables, "app1": stale}))
     assert "public1 (192.0.2.101) is on lb1, but app1 would send its packets to another host" in message
 
 
@@ -71,7 +76,7 @@ def test_unresponsive_haproxy_is_not_compared(observed: Observations) -> None:
 
 
 def test_no_load_balancers_at_all(observed: Observations) -> None:
-    assert broken(Observations((), {}, {}, observed.wires, observed.command)) == []
+    assert broken(Observations((), {}, {}, observed.neighbour_tables, observed.command)) == []
 
 
 def test_certificates_and_rules(observed: Observations) -> None:

@@ -111,7 +111,7 @@ def test_permission_error_suggests_sudo(monkeypatch: pytest.MonkeyPatch, tmp_pat
 
 def test_fault_state_lists_possible_causes(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(state, "HOLD", tmp_path)
-    monkeypatch.setattr(state, "PATIENCE_SECONDS", 0.0)
+    monkeypatch.setattr(state, "DEADLINE_SECONDS", 0.0)
     monkeypatch.setattr(state, "states", lambda _deadline: {"public1": "fault", "public2": "backup"})
     monkeypatch.setattr(state.signal, "signal", lambda *_: None)
     with pytest.raises(SystemExit, match=r"cannot take public1: .*HAProxy.*interface.*guard"):

@@ -17,14 +17,14 @@ from bulkhead.operations.skeleton.service import Report
 from bulkhead.operations.tiers.load_balancers import move
 from bulkhead.operations.tiers.load_balancers.own_addresses import OwnAddressService
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.outside import Answer
+from bulkhead.status.outside import AddressCheck
 from bulkhead.status.tiers.load_balancers import dns
 from bulkhead.status.view import view
 from tests.unit.cluster_fakes import ON_EVERY_HOST, parts_of
 from tests.unit.config.test_application import TCP_POOL
 from tests.unit.config.test_preflight import World
 
-GOOD, DEAD = Answer(200, 5), Answer(None, 3000, "no answer in time")
+GOOD, DEAD = AddressCheck(200, 5), AddressCheck(None, 3000, "no answer in time")
 
 
 def without_vips(hosts=HOSTS, **variables):
@@ -94,7 +94,7 @@ def test_status_does_not_require_keepalived():
     ],
 )
 def test_site_is_down_only_if_every_address_fails(answers, codes, exit_code):
-    report = view(without_vips(), replace(facts(), answers=dict(zip(("lb1", "lb2"), answers, strict=True))))
+    report = view(without_vips(), replace(facts(), responses=dict(zip(("lb1", "lb2"), answers, strict=True))))
     assert ({finding.code for finding in report.findings}, report.exit_code) == (codes, exit_code)
 
 
@@ -104,7 +104,8 @@ def test_dead_host_is_critical_until_it_has_left_dns(published, exit_code):
     seen = facts(lb1=replace(facts().nodes["lb1"], dns_failover={"published": published}))
     in_dns = dns.still_published(cluster, seen.nodes, ["lb2"])
     assert (
-        view(cluster, replace(seen, answers={"lb1": GOOD, "lb2": DEAD}, in_dns=in_dns)).exit_code == exit_code
+        view(cluster, replace(seen, responses={"lb1": GOOD, "lb2": DEAD}, in_dns=in_dns)).exit_code
+        == exit_code
     )
 
 

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rollout_fakes import NEW, OLD, TARGET, node
 
-from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, make_plan, parts_of, sizes
+from bulkhead.operations.commands.deploy.plan import DEPLOY, ROLLBACK, build_plan, parts_of, sizes
 
 PERCENTAGES = st.integers(1, 100).map("{}%".format)
 SPECS = st.lists(st.integers(1, 20).map(str) | PERCENTAGES, min_size=1, max_size=4).map(",".join)
@@ -51,7 +51,7 @@ def test_waves_switch_each_outdated_part_once_and_in_order(
         for number, (release, parts, _) in enumerate(states)
     }
     drained = [name for name, (*_, is_drained) in zip(hosts, states, strict=True) if is_drained]
-    plan = make_plan(operation, TARGET, hosts, batches=spec, at_once=at_once, drained=drained)
+    plan = build_plan(operation, TARGET, hosts, batches=spec, at_once=at_once, drained=drained)
     flips = [(batch.part, host) for wave in plan.waves for batch in wave for host in batch.hosts]
 
     parts = {name: parts.split() for name, (_, parts, _) in zip(hosts, states, strict=True)}

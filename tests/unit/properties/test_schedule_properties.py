@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from bulkhead.node.application.timetable import timetable
+from bulkhead.node.application.schedule import parse_schedule
 
 TIMESTAMPS = st.integers(1_700_000_000, 4_200_000_000)  # includes 2100, which is not a leap year
 PERIODS = st.builds(int.__mul__, st.integers(1, 500), st.sampled_from([1, 60, 3600, 86400]))
@@ -64,7 +64,7 @@ def expected_due(cron: tuple[Field, ...], now: int) -> int | None:
 
 
 def fires(calendar: str, timestamp: int) -> bool:
-    """Whether OnCalendar= matches. test_timetable.py checks examples against systemd itself."""
+    """Whether OnCalendar= matches. test_timer_schedule.py checks examples against systemd itself."""
 
     def matches(pattern: str, value: int) -> bool:
         if pattern.startswith("00/"):
@@ -83,7 +83,7 @@ def fires(calendar: str, timestamp: int) -> bool:
 def test_cron_is_due_at_the_latest_matching_minute(cron: tuple[Field, ...], now: int) -> None:
     due = expected_due(cron, now)
     assume(due is not None)
-    schedule = timetable(expression(cron), None)
+    schedule = parse_schedule(expression(cron), None)
     assert schedule.last_due(now) == due
     assert schedule.last_due(due) == due
     assert any(fires(calendar, due) for calendar in schedule.calendars())
@@ -91,7 +91,7 @@ def test_cron_is_due_at_the_latest_matching_minute(cron: tuple[Field, ...], now:
 
 @given(PERIODS, TIMESTAMPS)
 def test_period_is_due_once_in_each_interval(seconds: int, now: int) -> None:
-    schedule = timetable(None, seconds)
+    schedule = parse_schedule(None, seconds)
     due = schedule.last_due(now)
     assert due <= now < due + seconds
     assert schedule.last_due(due - 1) == due - seconds
@@ -102,7 +102,7 @@ def test_period_is_due_once_in_each_interval(seconds: int, now: int) -> None:
 @example("*/00")
 def test_malformed_cron_field_is_named_in_the_error(minutes: str) -> None:
     try:
-        schedule = timetable(f"{minutes} * * * *", None)
+        schedule = parse_schedule(f"{minutes} * * * *", None)
     except ValueError as error:
         message = str(error)
     else:

@@ -2,8 +2,8 @@
 
 from rich.console import Console
 
+from bulkhead.status.audit import Finding
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import Finding
 from bulkhead.status.render import verdict
 
 

@@ -13,16 +13,16 @@ from finding_checks import codes
 
 from bulkhead.config.tiers import TIERS
 from bulkhead.status import queue_screen
+from bulkhead.status.audit import Finding
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Release
-from bulkhead.status.judge import Finding
 from bulkhead.status.tiers.app_servers.tier import LOGINS
 from bulkhead.status.view import view
 
 ROOT = Path(__file__).parents[3]
 SOURCES = {path: path.read_text() for path in (ROOT / "bulkhead").rglob("*.py")}
 # Other packages have classes of the same names.
-REPORTERS = {path: text for path, text in SOURCES.items() if re.search(r"status\.(judge|codes) import", text)}
+REPORTERS = {path: text for path, text in SOURCES.items() if re.search(r"status\.(audit|codes) import", text)}
 
 
 def test_reported_codes_are_exactly_those_of_the_catalogue() -> None:

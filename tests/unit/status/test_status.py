@@ -29,9 +29,9 @@ from bulkhead.cluster.busy import Busy
 from bulkhead.cluster.ssh_settings import ssh_command
 from bulkhead.config.inventory import Inventory
 from bulkhead.status import facts as gathering
+from bulkhead.status.audit import Finding
 from bulkhead.status.host_facts import Etcd, Facts, HostFacts, Release
-from bulkhead.status.judge import Finding
-from bulkhead.status.outside import Answer
+from bulkhead.status.outside import AddressCheck
 from bulkhead.status.render import render
 from bulkhead.status.report import DEGRADED, HEALTHY, OUTAGE, View
 from bulkhead.status.units import byte_count
@@ -122,14 +122,18 @@ def test_vip_on_an_unreachable_load_balancer() -> None:
     report = see(facts(lb2=gone("lb2")))
     problem = finding(report, "vip_owner_unknown", "public2")
     assert not problem.outage
-    unanswered = replace(facts(lb2=gone("lb2")), answers={"public2": Answer(None, 3000, "timed out")})
+    unanswered = replace(facts(lb2=gone("lb2")), responses={"public2": AddressCheck(None, 3000, "timed out")})
     assert finding(see(unanswered), "vip_unreachable", "public2").outage
 
 
 def test_failing_endpoint() -> None:
     report = see(
         replace(
-            facts(), answers={"public1": Answer(503, 5), "public2": Answer(None, 9, "connection refused")}
+            facts(),
+            responses={
+                "public1": AddressCheck(503, 5),
+                "public2": AddressCheck(None, 9, "connection refused"),
+            },
         )
     )
     assert finding(report, "endpoint_failing", "public1", "503").outage
@@ -144,10 +148,10 @@ def test_cloud_load_balancer_is_the_public_endpoint() -> None:
     internal = {"name": "internal", "address": "198.51.100.103", "kind": "internal", "owner": "lb1"}
     cloud = inventory(virtual_addresses=[internal], public_endpoint="nlb.example")
     assert cloud.public_addresses == ["nlb.example"]
-    good, bad = Answer(200, 5), Answer(None, 9, "timed out")
-    row = see(replace(facts(), answers={"public": good}), cloud).addresses[0]
+    good, bad = AddressCheck(200, 5), AddressCheck(None, 9, "timed out")
+    row = see(replace(facts(), responses={"public": good}), cloud).addresses[0]
     assert (row.address, row.owners, row.wanted) == ("nlb.example", ("the cloud",), "the cloud")
-    report = see(replace(facts(), answers={"public": bad}), cloud)
+    report = see(replace(facts(), responses={"public": bad}), cloud)
     assert finding(report, "endpoint_failing", "public", "timed out")
 
 
@@ -176,8 +180,8 @@ def test_released_vip_and_leftover_hold() -> None:
 
 def test_all_load_balancers_unreachable() -> None:
     nodes = {name: gone(name) for name in HOSTS["load_balancers"]}
-    responses = {name: Answer(None, 3000, "timed out") for name in ("public1", "public2")}
-    report = see(replace(facts(**nodes), answers=responses))
+    responses = {name: AddressCheck(None, 3000, "timed out") for name in ("public1", "public2")}
+    report = see(replace(facts(**nodes), responses=responses))
     assert report.exit_code == OUTAGE
     assert "no load balancer reports its servers" in shown(report)
 
@@ -419,7 +423,7 @@ def test_replication_lag() -> None:
 def test_no_synchronous_standby() -> None:
     cluster = cluster_of(["db1", "db2", "db3"])
     alone = tuple(
-        replace(member, role="replica") if not member.leads else member for member in cluster.members
+        replace(member, role="replica") if not member.is_primary else member for member in cluster.members
     )
     report = see(
         changed("db1", patroni=patroni.PatroniState("primary", "running", replace(cluster, members=alone)))
@@ -667,8 +671,8 @@ def test_any_unreachable_host_is_named_with_a_hint(name: str) -> None:
 
 def test_every_host_down() -> None:
     nodes = {name: gone(name) for members in HOSTS.values() for name in members}
-    responses = {name: Answer(None, 3000, "timed out") for name in ("public1", "public2")}
-    report = see(replace(facts(**nodes), answers=responses))
+    responses = {name: AddressCheck(None, 3000, "timed out") for name in ("public1", "public2")}
+    report = see(replace(facts(**nodes), responses=responses))
     assert report.exit_code == OUTAGE
     text = shown(report)
     assert "0 of 8 hosts reachable" in text
@@ -703,7 +707,13 @@ def worst() -> View:
     """A screen with long lines."""
     broken = facts(db3=gone("db3"), app2=gone("app2"))
     return see(
-        replace(broken, answers={"public1": Answer(503, 5), "public2": Answer(None, 9, "connection refused")})
+        replace(
+            broken,
+            responses={
+                "public1": AddressCheck(503, 5),
+                "public2": AddressCheck(None, 9, "connection refused"),
+            },
+        )
     )
 
 
@@ -751,7 +761,7 @@ def test_without_a_terminal_there_is_no_colour() -> None:
 def test_database_only_cluster_shows_only_its_section() -> None:
     alone = {"databases": HOSTS["databases"]}
     report = see(
-        replace(facts(), nodes={name: facts().nodes[name] for name in HOSTS["databases"]}, answers={}),
+        replace(facts(), nodes={name: facts().nodes[name] for name in HOSTS["databases"]}, responses={}),
         inventory(alone, virtual_addresses=[]),
     )
     text = shown(report)
@@ -809,7 +819,7 @@ def test_a_probe_of_a_database() -> None:
         },
     )
     assert node.failed_units == ("x.service",)
-    assert node.etcd == Etcd(healthy=True, leads=True, reason="")
+    assert node.etcd == Etcd(healthy=True, is_leader=True, reason="")
     assert node.patroni is not None
     assert node.patroni.writable
 

@@ -17,7 +17,7 @@ from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.filers.state import FilerState
 from bulkhead.node.volume_backup import standby, state
 from bulkhead.node.volume_backup.settings import Settings, Volume
-from bulkhead.operations.commands.hosts.plan import make
+from bulkhead.operations.commands.hosts.plan import build_plan
 from bulkhead.operations.commands.storage.failover import _selected, _successor
 from bulkhead.operations.skeleton.membership import REMOVE, REPLACE
 from bulkhead.operations.skeleton.service import LiveTier
@@ -209,10 +209,10 @@ def test_filer_leaves_only_if_its_peer_has_the_data(
     cluster = survey(filers=list(PAIR.hosts), variables={"volumes": [VOLUME]})
     cluster = replace(cluster, nodes={**cluster.nodes, **nodes(*states)})
     if is_allowed:
-        assert make(command, names, cluster).retire == tuple(names)
+        assert build_plan(command, names, cluster).retire == tuple(names)
     else:
         with pytest.raises(RefusedError):
-            make(command, names, cluster)
+            build_plan(command, names, cluster)
 
 
 def test_backups_are_set_up_on_both_filers_and_follow_the_primary() -> None:

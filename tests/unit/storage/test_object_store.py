@@ -20,8 +20,8 @@ from bulkhead.node.object_stores.setup import plan_layout
 from bulkhead.operations.commands.databases.promote import _uploads_advice
 from bulkhead.operations.commands.uploads.run import BATCH_BYTES, batches
 from bulkhead.operations.tiers.object_stores import ObjectStoreMembership, ObjectStoreService
+from bulkhead.status.audit import Audit
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.judge import Judge
 from bulkhead.status.tiers.object_stores import object_stores
 
 LAYOUT = {"a": "1", "b": "2", "c": "3"}
@@ -103,9 +103,9 @@ def judged(**members):
         name: HostFacts(name, None if name in members else "no route", object_store=members.get(name))
         for name in LAYOUT
     }
-    judge = Judge(inventory(GROUPS), facts(GROUPS, **nodes))
-    object_stores(judge)
-    return judge
+    audit = Audit(inventory(GROUPS), facts(GROUPS, **nodes))
+    object_stores(audit)
+    return audit
 
 
 def test_status_offers_serving_alone_to_a_survivor_but_not_in_a_partition():

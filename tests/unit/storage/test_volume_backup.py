@@ -132,11 +132,11 @@ def test_saved_references_make_a_later_copy_consistent(
     for manifest in (copy / repository.path).glob(".hg/store/00manifest.i"):
         manifest.write_bytes(manifest.read_bytes()[:-30])
     assert references.parse(read.line()) == read
-    references.put_back(copy, read, started)
+    references.reset(copy, read, started)
     references.check(copy, read)
     assert repository.heads(copy / repository.path) == before
     # A second time, as after an interruption.
-    references.put_back(copy, read, started)
+    references.reset(copy, read, started)
     assert repository.heads(copy / repository.path) == before
 
 

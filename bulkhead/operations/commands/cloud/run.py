@@ -59,7 +59,7 @@ def apply(*, remove: bool, yes: bool, dry_run: bool) -> None:
     show(planned, operation.say)
     if planned.changes:
         if any(change.verb == "create" for change in planned.changes):
-            provider.require_rights(planned.changes)
+            provider.require_permissions(planned.changes)
         if not operation.confirm(f"Apply these changes to {environment.name}?"):
             return
         with operation.record(changes=len(planned.changes)):
@@ -79,7 +79,7 @@ def replace(
         planned = provider.replacement(host)
         _require_other_hosts(host, planned)
         show(planned, operation.say)
-        provider.require_rights(planned.changes)
+        provider.require_permissions(planned.changes)
         if not unchecked:
             provider.require_spare(host)
             _require_health(host, view(inventory, gather(inventory, connections)))

@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.connections import Connections, require_all
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import AS_POSTGRES, Probe, last_line
 from bulkhead.config.inventory import Host, Inventory
@@ -22,7 +22,7 @@ QUERY_SECONDS = 30.0
 STEP_SECONDS = 6 * 3600.0
 SLOWEST_BYTES_PER_SECOND = 1_000_000
 # How long the last changes may take to arrive while clients keep writing.
-PATIENCE_SECONDS = 60
+CATCH_UP_SECONDS = 60
 
 
 def step_seconds(size_bytes: int) -> float:
@@ -60,17 +60,17 @@ class ImportCluster(Remote):
         self._step_seconds = step_seconds(state["source"]["size"] if state["source"] else 0)
         return state
 
-    def ask(self, step: str, **settings: Any) -> Any:
+    def query(self, step: str, **settings: Any) -> Any:
         """Runs a read-only step."""
         return self._step(self.leader, {"step": step, **settings}, self._step_seconds)
 
     def target(self) -> Target:
         """Checks that every member can reach the source, because each can become the primary."""
-        reports: Mapping[str, Any] = answers_of(
+        reports: Mapping[str, Any] = require_all(
             self._connections.map_hosts(
                 self._hosts.values(), lambda host: self._step(host, {"step": "reach"}, QUERY_SECONDS)
             ),
-            doing="Checking the source",
+            activity="Checking the source",
         )
         return Target(
             database=self.database,
@@ -97,7 +97,7 @@ class ImportCluster(Remote):
             "database": self.database,
             "owner": self.owner,
             "members": [host.node_address for host in self._hosts.values()],
-            "patience": PATIENCE_SECONDS,
+            "patience": CATCH_UP_SECONDS,
             **settings,
         }
         return {"request": json.dumps(request)}

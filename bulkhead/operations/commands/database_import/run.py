@@ -118,7 +118,7 @@ def follow(run: Import) -> Mapping[str, Any]:
     initial_bytes: int | None = None
     try:
         while True:
-            progress: Mapping[str, Any] = run.cluster.ask("progress")
+            progress: Mapping[str, Any] = run.cluster.query("progress")
             seconds = time.monotonic() - started
             initial_bytes = progress["done"] if initial_bytes is None else initial_bytes
             complete = progress["ready"] == progress["tables"]
@@ -136,11 +136,11 @@ def follow(run: Import) -> Mapping[str, Any]:
         ) from None
 
 
-def time_left(seen: Mapping[str, Any], done: int, seconds: float) -> str:
+def time_left(snapshot: Mapping[str, Any], done: int, seconds: float) -> str:
     """Estimates the remaining time from the speed since the first poll."""
     if done <= 0:
         return ""
-    return f", about {duration(int((seen['bytes'] - seen['done']) * seconds / done) + 1)} left"
+    return f", about {duration(int((snapshot['bytes'] - snapshot['done']) * seconds / done) + 1)} left"
 
 
 def finish(run: Import) -> None:

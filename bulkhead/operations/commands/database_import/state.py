@@ -79,9 +79,9 @@ class Import:
     def at(self, stage: str) -> Import:
         return replace(self, stage=stage)
 
-    def complete(self, actions: Actions, seen: Mapping[str, Any]) -> None:
+    def complete(self, actions: Actions, snapshot: Mapping[str, Any]) -> None:
         """Creates the indexes that were deferred until after the copy. `seen` is the copy's progress."""
-        if seen["incomplete"]:
+        if snapshot["incomplete"]:
             self.say("All rows are copied. Creating indexes, foreign keys and triggers.")
             while remaining := self.cluster.change(actions, "complete", seconds=INDEX_BATCH_SECONDS):
                 self.say(f"  {remaining} remain.")
@@ -105,15 +105,17 @@ class Import:
                 self.say(f"The cutover's last step was interrupted. Complete it: {self.command('--switch')}")
         else:
             assert self.source
-            progress = self.cluster.ask("progress")
+            progress = self.cluster.query("progress")
             self.say(f"{self.where} is live, and the cluster replicates from it: {copied(progress)}.")
             self.show_errors(progress)
         self._show_slots()
         self.show_next()
 
-    def show_errors(self, seen: Mapping[str, Any]) -> None:
-        if seen["errors"]:
-            self.say(f"{seen['errors']} attempts failed and were retried. See why: {self.cluster.journal}")
+    def show_errors(self, snapshot: Mapping[str, Any]) -> None:
+        if snapshot["errors"]:
+            self.say(
+                f"{snapshot['errors']} attempts failed and were retried. See why: {self.cluster.journal}"
+            )
 
     def _show_slots(self) -> None:
         """An abandoned slot fills a disk."""
@@ -141,6 +143,6 @@ class Import:
             self.say(f"  Cancel the import:                  {self.command('--finish')}")
 
 
-def copied(seen: Mapping[str, Any]) -> str:
-    sizes = f"{byte_count(seen['done'])} of {byte_count(seen['bytes'])}"
-    return f"{seen['ready']} of {seen['tables']} tables, {sizes}"
+def copied(snapshot: Mapping[str, Any]) -> str:
+    sizes = f"{byte_count(snapshot['done'])} of {byte_count(snapshot['bytes'])}"
+    return f"{snapshot['ready']} of {snapshot['tables']} tables, {sizes}"

@@ -132,7 +132,7 @@ def _require_copied(run: Import) -> Mapping[str, Any]:
             hint=run.see_progress,
         )
     assert run.source
-    progress: Mapping[str, Any] = run.cluster.ask("progress")
+    progress: Mapping[str, Any] = run.cluster.query("progress")
     if progress["ready"] < progress["tables"]:
         raise RefusedError(f"The copy is not complete: {copied(progress)}.", hint=run.see_progress)
     return progress
@@ -145,7 +145,7 @@ def _compare(run: Import) -> None:
     tables = run.source["tables"]
     done = 0
     for names in groups(tables):
-        different |= run.cluster.ask("compare", tables=names)
+        different |= run.cluster.query("compare", tables=names)
         done += len(names)
         if time.monotonic() - started > REPORT_SECONDS and done < len(tables):
             run.say(f"  Compared {done} of {len(tables)} tables.")

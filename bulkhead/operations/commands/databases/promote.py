@@ -54,7 +54,7 @@ class PromotePlan:
     unprotected: tuple[str, ...]  # other unreachable hosts, which do not learn of the fence
 
 
-def make_plan(
+def build_plan(
     inventory: Inventory,
     host: str,
     disks: Mapping[str, stored.Stored],
@@ -142,7 +142,7 @@ def operate(operation: Operation, connections: Connections, host: str) -> None:
     if alone and (patroni := nodes[host].patroni) and patroni.writable:
         operation.has_nothing_to_do(f"{host} is already the primary. Nothing was changed.", host=host)
         return
-    plan = make_plan(inventory, host, disks, nodes, alone=alone)
+    plan = build_plan(inventory, host, disks, nodes, alone=alone)
     unlocked = Databases(inventory, connections, Actions(connections, None))
     if not _confirm(operation, plan, unlocked.survey(host)):
         return

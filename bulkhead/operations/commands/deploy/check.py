@@ -42,7 +42,7 @@ def operate(
             report["migrations"] = schema.migrations
     if as_json:
         print(json.dumps({"release": release.id, "host": host.name, **report}, indent=2))
-    checks.judge(application.checks, host.name, report["problems"], say)
+    checks.enforce(application.checks, host.name, report["problems"], say)
     if pending := report.get("migrations"):
         say(f"  A deploy applies {plural(len(pending), 'migration')}: {listed(pending)}")
         for line in plan_text.schema_impact(schema):

@@ -107,7 +107,7 @@ def enforce(
     may_change = not all(_MANAGEMENT.search(" ".join(command)) for command in application.build)
     may_change |= bool(application.frontends) and any(problem["check"] == UNBUILT for problem in problems)
     if not may_change and any(_is_final(error, files) for error in errors):
-        checks.judge(application.checks, host, [row for row in problems if row["check"] != UNBUILT], say)
+        checks.enforce(application.checks, host, [row for row in problems if row["check"] != UNBUILT], say)
     if errors:
         say("WARNING: these problems will stop the deploy, unless the rest of the build fixes them:")
         for error in errors:

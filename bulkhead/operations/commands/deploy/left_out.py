@@ -5,7 +5,7 @@ import time
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
-from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.connections import Connections, require_all
 from bulkhead.cluster.lock import Actions
 from bulkhead.config.description.own_settings import Settings
 from bulkhead.config.inventory import Inventory
@@ -92,7 +92,7 @@ class Marker:
             if isinstance(result, FATAL):
                 raise result
         if all(isinstance(result, Error) for result in results.values()):  # one host passes it on to all
-            answers_of(results, doing=f"Recording which hosts have missed {release}")
+            require_all(results, activity=f"Recording which hosts have missed {release}")
         return sorted(missed)
 
     def _next_serial(self) -> int:

@@ -162,7 +162,7 @@ def sizes(total: int, spec: str) -> list[int]:
     return [*counts, total - done] if done < total else counts
 
 
-def make_plan(
+def build_plan(
     operation: str,
     target: Target,
     nodes: Mapping[str, AppNode],

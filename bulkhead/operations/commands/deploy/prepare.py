@@ -19,7 +19,7 @@ from bulkhead.errors import SettingsError
 from bulkhead.node.application.service_environment import digests
 from bulkhead.operations.commands.deploy import environment, left_out, restore_warning, resume
 from bulkhead.operations.commands.deploy.early_check import EarlyCheck
-from bulkhead.operations.commands.deploy.plan import ROLLBACK, DeployPlan, make_plan
+from bulkhead.operations.commands.deploy.plan import ROLLBACK, DeployPlan, build_plan
 from bulkhead.operations.commands.deploy.plan_text import lines
 from bulkhead.operations.commands.deploy.request import DeployRequest
 from bulkhead.operations.commands.deploy.settings import Settings, settings_of
@@ -71,7 +71,7 @@ class Preparation:
 
     def require_preconditions(self) -> None:
         """Raises RefusedError if the cluster is not ready for the operation."""
-        facts.require_sound(
+        facts.require_healthy(
             self.state.facts,
             self.plan.target,
             self.cluster.pools,
@@ -226,7 +226,7 @@ def _draft_plan(
     migrate, after, owes_after = _commands(application, request, state.last, target.id)
     targets = resume.rollback_targets(state.last, request.operation, target.id)
     since = target.id if request.operation == ROLLBACK else None
-    plan = make_plan(
+    plan = build_plan(
         request.operation,
         target,
         nodes,

@@ -34,9 +34,11 @@ class Progress:
     def healthy(self, hosts: Collection[str]) -> list[str]:
         return [host for host in hosts if host not in self.failed]
 
-    def next_step(self, hosts: Sequence[str] | str, what: str) -> None:
+    def next_step(self, hosts: Sequence[str] | str, description: str) -> None:
         self.step += 1
-        self._view.step(self.step, self.plan.steps, hosts if isinstance(hosts, str) else names(hosts), what)
+        self._view.step(
+            self.step, self.plan.steps, hosts if isinstance(hosts, str) else names(hosts), description
+        )
 
     def write(self, event: str, **fields: Any) -> None:
         """Writes an entry to the ledger."""

@@ -62,14 +62,16 @@ class Event:
     state: str  # one of STATES
 
 
-def svg(title: str, events: Sequence[Event], traffic: Sequence[Second], started: float, ended: float) -> str:
+def svg(
+    title: str, events: Sequence[Event], traffic: Sequence[Second], started: float, finished: float
+) -> str:
     """Returns the timeline of one operation. Hosts appear in the order of their first events."""
-    ended = max(ended, started + 1.0)
+    finished = max(finished, started + 1.0)
     hosts = list(dict.fromkeys(event.host for event in events))
     lane = LANE if len(hosts) <= MANY else LOW_LANE
     charts = TOP + lane * max(1, len(hosts)) + GAP
     height = charts + 3 * (CHART + GAP) + 14
-    across = scale(started, ended)
+    across = scale(started, finished)
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" '
         f'height="{height}" role="img">',
@@ -77,11 +79,11 @@ def svg(title: str, events: Sequence[Event], traffic: Sequence[Second], started:
         f"<style>{drawing.STYLE}\n{STYLE}</style>",
         f'<rect class="page" width="{WIDTH}" height="{height}"/>',
         text(LEFT, 28, title, "title text"),
-        text(LEFT, 48, _when(started, ended), "faint"),
+        text(LEFT, 48, _when(started, finished), "faint"),
         *_legend(events),
-        *axis(started, ended, across, TOP - 8, height - 14),
-        *_lanes(hosts, events, started, ended, across, lane),
-        *_charts(traffic, started, ended, across, charts),
+        *axis(started, finished, across, TOP - 8, height - 14),
+        *_lanes(hosts, events, started, finished, across, lane),
+        *_charts(traffic, started, finished, across, charts),
         "</svg>",
     ]
     return "\n".join(parts) + "\n"
@@ -100,7 +102,7 @@ def _lanes(
     hosts: Sequence[str],
     events: Sequence[Event],
     started: float,
-    ended: float,
+    finished: float,
     across: Callable[[float], float],
     lane: int,
 ) -> Iterator[str]:
@@ -112,7 +114,7 @@ def _lanes(
             yield text(LEFT - 12, y + 15, host, "text end")
         states = sorted((event for event in events if event.host == host), key=lambda event: event.at)
         # The last event only ends the state before it.
-        spans = pairwise([Event(started, host, BEFORE), *states, Event(ended, host, "")])
+        spans = pairwise([Event(started, host, BEFORE), *states, Event(finished, host, "")])
         for event, following in spans:
             x, until = across(event.at), across(following.at)
             # At least two pixels, so that a short state is visible.
@@ -128,16 +130,16 @@ def _lanes(
 
 
 def _charts(
-    traffic: Sequence[Second], started: float, ended: float, across: Callable[[float], float], top: int
+    traffic: Sequence[Second], started: float, finished: float, across: Callable[[float], float], top: int
 ) -> Iterator[str]:
     # At most one column for two pixels: more would only make the file larger.
-    width = max(1, math.ceil((ended - started) / ((END - LEFT) / 2)))
+    width = max(1, math.ceil((finished - started) / ((END - LEFT) / 2)))
     first = int(started)
     columns: defaultdict[int, list[Second]] = defaultdict(list)
-    drawn = [second for second in traffic if first <= second.at <= ended]
+    drawn = [second for second in traffic if first <= second.at <= finished]
     for second in drawn:
         columns[(second.at - first) // width].append(second)
-    count = int(ended - first) // width + 1
+    count = int(finished - first) // width + 1
     requests = [sum(second.requests for second in columns[number]) / width for number in range(count)]
     errors = [float(sum(second.errors for second in columns[number])) for number in range(count)]
     slowest = [max((second.p99_ms for second in columns[number]), default=0.0) for number in range(count)]
@@ -182,9 +184,9 @@ def _line(points: Sequence[tuple[float, float]], known: Sequence[bool]) -> Itera
             yield f'<path class="late" stroke-linecap="round" d="M{"L".join([*path, *path[-1:]])}"/>'
 
 
-def _when(started: float, ended: float) -> str:
+def _when(started: float, finished: float) -> str:
     start = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(started))
-    return f"{start} UTC, {clock(ended - started)} min"
+    return f"{start} UTC, {clock(finished - started)} min"
 
 
 def _class(state: str) -> str:

@@ -51,7 +51,7 @@ def budgets_of(inventory: Inventory) -> Budgets:
     return values
 
 
-def judge(recording: Recording, fault: Fault, budgets: Budgets) -> list[Measurement]:
+def evaluate(recording: Recording, fault: Fault, budgets: Budgets) -> list[Measurement]:
     """The measurements that apply to this fault."""
     return [MEASURES[name](recording, fault, budgets[name]) for name in fault.budgets]
 

@@ -75,7 +75,7 @@ class Drill:
                 record("judged", kept=report.kept, measured=measured)
                 operation.say(str(report))
                 if self._name != PLANNED:
-                    self._put_back(before, record)
+                    self._restore_addresses(before, record)
                 self._verify()
             except KeyboardInterrupt:
                 raise CancelledError(
@@ -139,7 +139,7 @@ class Drill:
             recording.began = self._scene.now()
             self._steps.step(f"baseline load, {BASELINE_SECONDS:g} s")
             self._scene.wait(BASELINE_SECONDS)
-            require_answered(load, recording.balancers, watch)
+            require_responses(load, recording.balancers, watch)
             recording.fault_at = self._scene.now()
             try:
                 self._inject(struck, record)
@@ -148,7 +148,7 @@ class Drill:
                 self._undo(struck, record)
                 recording.healed_at = self._scene.now()
             if self._name == PLANNED:
-                self._put_back(before, record)
+                self._restore_addresses(before, record)
             self._scene.wait(AFTER_SECONDS)
             recording.ended = self._scene.now()
         recording.samples, recording.claims, recording.reached = load.samples, watch.claims, watch.reached
@@ -162,7 +162,7 @@ class Drill:
         if self._name == PLANNED:
             move_when_ready(self._addresses, self._balancers, partial(move.away, struck), record, self._drain)
         else:
-            self._scene.strike(self._fault, struck, self._seconds)
+            self._scene.inject(self._fault, struck, self._seconds)
 
     def _undo(self, struck: str, record: ledger.Record) -> None:
         if self._name == PLANNED:
@@ -178,7 +178,7 @@ class Drill:
             ) from None
         record("healed", host=struck)
 
-    def _put_back(self, before: Mapping[str, str], record: ledger.Record) -> None:
+    def _restore_addresses(self, before: Mapping[str, str], record: ledger.Record) -> None:
         self._steps.step("move the addresses back")
         failure = "The addresses could not be moved back"
         bring_back(self._addresses, self._balancers, partial(back, before), record, self._drain, failure)
@@ -201,7 +201,7 @@ class Drill:
             undone=self._fault.undone,
             load=f"Load: {self._load(recording.before)}.",
             recording=recording,
-            lines=budgets.judge(recording, self._fault, limits),
+            lines=budgets.evaluate(recording, self._fault, limits),
         )
 
 
@@ -210,7 +210,7 @@ def target(addresses: tuple[VirtualAddress, ...], before: Mapping[str, str], hos
     return max(hosts, key=lambda host: sum(before[address.name] == host for address in addresses))
 
 
-def require_answered(load: Load, balancers: tuple[str, ...], watch: AddressWatch) -> None:
+def require_responses(load: Load, balancers: tuple[str, ...], watch: AddressWatch) -> None:
     """Raises RefusedError, before any fault, unless every kind of request gets a response and every load
     balancer reports its addresses."""
     if load.lost:
@@ -227,7 +227,7 @@ def require_answered(load: Load, balancers: tuple[str, ...], watch: AddressWatch
             "injected.",
             hint="See why: bulkhead status. If this machine is too slow, use a lower --rate.",
         )
-    silent = [host for host in balancers if host not in watch.heard()]
+    silent = [host for host in balancers if host not in watch.reporting_hosts()]
     if silent:
         raise RefusedError(
             f"{listed(silent)} did not report its addresses. No fault was injected.",

@@ -27,7 +27,7 @@ class Fault:
     does: str  # what happens to the load balancer, for the screen and the report
     undone: str
     budgets: tuple[str, ...]
-    strike: str = ""  # command on the host, as root; {drops_from} and {drops_to}: rules against its peers
+    injection: str = ""  # command on the host, as root; {drops_from} and {drops_to}: rules against its peers
     undo: str = ""  # command on the host; harmless without the fault
     in_lab: str = ""  # podman command that a lab uses instead
 
@@ -39,7 +39,7 @@ FAULTS: Mapping[str, Fault] = {
         does="is frozen while its kernel still responds",
         undone="its processes resume",
         budgets=(GAP, BROKEN, OVERLAP),
-        strike=f"systemctl kill --signal=STOP {UNITS}",
+        injection=f"systemctl kill --signal=STOP {UNITS}",
         undo=f"systemctl kill --signal=CONT {UNITS} || :",
         in_lab="pause",
     ),
@@ -47,7 +47,7 @@ FAULTS: Mapping[str, Fault] = {
         does="loses HAProxy (SIGKILL)",
         undone="HAProxy is started, unless systemd has restarted it",
         budgets=(GAP, BROKEN, OVERLAP),
-        strike="systemctl kill --signal=KILL haproxy",
+        injection="systemctl kill --signal=KILL haproxy",
         undo="systemctl is-active --quiet haproxy || { systemctl reset-failed haproxy || :; "
         "systemctl start haproxy; }",
     ),
@@ -55,7 +55,7 @@ FAULTS: Mapping[str, Fault] = {
         does="is partitioned from the other load balancers",
         undone="the rules that drop their packets are removed",
         budgets=NEEDS_NO_CLIENT,
-        strike=f"""nft --file - <<'RULES'
+        injection=f"""nft --file - <<'RULES'
 table {TABLE} {{
   chain hears {{ type filter hook input priority -310; {{drops_from}} }}
   chain says {{ type filter hook output priority -310; {{drops_to}} }}
@@ -69,7 +69,7 @@ RULES""",
         budgets=(GAP, BROKEN, OVERLAP),
         # Like a power cut followed by a reboot: nothing is synced, and no process exits cleanly. The sleep
         # lets the command return first; otherwise its caller would wait for a dead host.
-        strike="systemd-run --quiet --collect sh -c 'sleep 0.2; echo b > /proc/sysrq-trigger'",
+        injection="systemd-run --quiet --collect sh -c 'sleep 0.2; echo b > /proc/sysrq-trigger'",
         in_lab="kill",
     ),
     "lb.planned": Fault(
@@ -80,13 +80,13 @@ RULES""",
 }
 
 
-def strike(fault: Fault, peers: Sequence[str], seconds: int) -> str:
+def inject_command(fault: Fault, peers: Sequence[str], seconds: int) -> str:
     """The command that starts the timer that undoes the fault, and then injects the fault."""
     drops = {
         placeholder: " ".join(f"{'ip6' if ':' in peer else 'ip'} {field} {peer} drop;" for peer in peers)
         for placeholder, field in (("{drops_from}", "saddr"), ("{drops_to}", "daddr"))
     }
-    command = fault.strike
+    command = fault.injection
     for placeholder, rules in drops.items():
         command = command.replace(placeholder, rules)
     if not fault.undo:

@@ -115,14 +115,14 @@ class Load:
         token: str = "",  # of the API, for writes
         paths: Sequence[str] = PATHS,
         port: int = 443,
-        patience_seconds: float = REQUEST_SECONDS,
+        max_wait_seconds: float = REQUEST_SECONDS,
     ) -> None:
         self.asked: Counter[str] = Counter()  # by kind
         self.samples: list[Sample] = []
         self._inventory = inventory
         self._context: ssl.SSLContext = client_context(inventory)
         self._headers = operator_headers(inventory)
-        self._token, self._paths, self._port, self._patience = token, paths, port, patience_seconds
+        self._token, self._paths, self._port, self._max_wait = token, paths, port, max_wait_seconds
         self._stop = threading.Event()
         self._lock = threading.Lock()
         self._numbers = itertools.count()
@@ -153,7 +153,7 @@ class Load:
         """Waits for open requests. One that gets no response counts as lost."""
         self._stop.set()
         self._stopped = self._now()
-        limit = time.monotonic() + self._patience + STREAM_SECONDS
+        limit = time.monotonic() + self._max_wait + STREAM_SECONDS
         for thread in self._threads:
             thread.join(max(0.0, limit - time.monotonic()))
         for slots in self._slots:
@@ -293,7 +293,7 @@ class Load:
 
     def _connection(self, address: str) -> Connection:
         name = public_name(self._inventory, address)
-        return Connection(address, name, self._context, port=self._port, timeout_seconds=self._patience)
+        return Connection(address, name, self._context, port=self._port, timeout_seconds=self._max_wait)
 
     def _request(self, connection: Connection, kind: str, number: int) -> tuple[str, str, str, str]:
         """Returns the response's error ("" if none), its server and release, and the error's detail."""
@@ -327,7 +327,7 @@ class Load:
     def _database(self, address: str) -> None:
         """Opens a PostgreSQL connection as far as the TLS handshake. That needs a database host with a valid
         certificate; HAProxy alone could not complete it."""
-        with socket.create_connection((address, POSTGRES_PORT), timeout=self._patience) as plain:
+        with socket.create_connection((address, POSTGRES_PORT), timeout=self._max_wait) as plain:
             plain.sendall(POSTGRES_TLS)
             if plain.recv(1) != b"S":
                 raise ConnectionError("the database does not support TLS")

@@ -25,7 +25,7 @@ DURATION_SECONDS, LONGEST_SECONDS = 10, 120
 class DrillRequest:
     """The command line of `bulkhead drill`."""
 
-    what: str
+    fault: str
     rate: str | None = None
     duration: str | None = None
     live: str | None = None  # the name of an environment that is not a lab
@@ -41,40 +41,40 @@ def operate(inventory: Inventory, connections: Connections, request: DrillReques
         "--duration", request.duration, most=LONGEST_SECONDS, example=DURATION_SECONDS
     )
     drain = deadline(request.drain_deadline)
-    if request.what != HEAL and request.what not in FAULTS:
+    if request.fault != HEAL and request.fault not in FAULTS:
         raise SettingsError(
-            f"There is no drill {request.what!r}.", hint=f"Drills: {', '.join(FAULTS)}; and {HEAL}."
+            f"There is no drill {request.fault!r}.", hint=f"Drills: {', '.join(FAULTS)}; and {HEAL}."
         )
-    if request.what == HEAL and (rate or seconds):
+    if request.fault == HEAL and (rate or seconds):
         raise SettingsError(f"{HEAL} takes neither --rate nor --duration.", hint="Omit them.")
     require_vips(
         inventory, "Drills test their failover. To test the loss of a host, stop it: docs/load-balancers.md"
     )
     limits = budgets.budgets_of(inventory)
-    require_meant(inventory, request)
-    operation = Operation(inventory, f"drill {request.what}", request.yes, request.dry_run)
+    require_live_flag(inventory, request)
+    operation = Operation(inventory, f"drill {request.fault}", request.yes, request.dry_run)
     with operation.locked(connections) as actions:
         balancers = LoadBalancers(inventory, connections, actions)
         scene = Scene(inventory, connections, actions)
-        if request.what == HEAL:
+        if request.fault == HEAL:
             heal(inventory, balancers, scene, drain, yes=request.yes, dry_run=request.dry_run)
             return 0
         drill = Drill(
-            inventory, balancers, scene, request.what, rate or RATE, seconds or DURATION_SECONDS, drain
+            inventory, balancers, scene, request.fault, rate or RATE, seconds or DURATION_SECONDS, drain
         )
         return drill.run(limits, yes=request.yes, dry_run=request.dry_run)
 
 
-def require_meant(inventory: Inventory, request: DrillRequest) -> None:
+def require_live_flag(inventory: Inventory, request: DrillRequest) -> None:
     """A lab may be broken at any time. Any other environment has to be named with --live."""
     name = inventory.environment_name
     lab = Nodes.of(inventory) is not None
     if lab and request.live is not None:
         raise SettingsError(f"{name} is a lab, and --live is for other environments.", hint="Omit --live.")
-    if not lab and request.live is None and request.what != HEAL:
+    if not lab and request.live is None and request.fault != HEAL:
         raise RefusedError(
             f"{name} is not a lab: this fault would affect its users.",
-            hint=f"To run it anyway: bulkhead drill {request.what} --live {name}",
+            hint=f"To run it anyway: bulkhead drill {request.fault} --live {name}",
         )
     if request.live is not None and request.live != name:
         raise SettingsError(

@@ -22,7 +22,7 @@ from bulkhead.operations.tiers.load_balancers.balancers import LoadBalancers
 from bulkhead.status.outside import Connection, client_context, public_name, ready_path
 
 # A client retransmits a lost SYN after one second and after three.
-PATIENCE_SECONDS = 3.5
+REQUEST_TIMEOUT_SECONDS = 3.5
 # The fraction of the requests to a public address that open a new connection.
 NEW_SHARE = 0.75
 KEPT_AT_ONCE = 4
@@ -32,8 +32,8 @@ STREAMS = 2
 # The host undoes the fault this long after its planned end, if the controller has not.
 RESCUE_SECONDS = 30
 # The time for a host to respond again after the fault, which may include a boot.
-SPEAK_SECONDS = 300.0
-SPEAK_POLL_SECONDS = 1.0
+UNDO_RETRY_SECONDS = 300.0
+UNDO_POLL_SECONDS = 1.0
 COMMAND_SECONDS = 15.0
 REACH_SECONDS = 2.0
 
@@ -71,7 +71,7 @@ class Scene(Remote):
         targets = [vip for vip in self._inventory.virtual_addresses if vip.name not in self.unasked()]
         clients = clients_of(targets, rate, streams=STREAMS if self._has_streams() else 0)
         path = ready_path(self._inventory)
-        return Load(self._inventory, clients, paths=[path], patience_seconds=PATIENCE_SECONDS)
+        return Load(self._inventory, clients, paths=[path], max_wait_seconds=REQUEST_TIMEOUT_SECONDS)
 
     def _has_streams(self) -> bool:
         """Whether this is a lab whose application has the page /stream, as examples/forge has."""
@@ -90,14 +90,14 @@ class Scene(Remote):
         finally:
             connection.close()
 
-    def strike(self, fault: Fault, host: str, seconds: int) -> None:
+    def inject(self, fault: Fault, host: str, seconds: int) -> None:
         if self._actions.lock is not None:
             self._actions.lock.require()
         if self._lab is not None and fault.in_lab:
             self._rescue = self._lab.rescue(host, seconds + RESCUE_SECONDS)
-            self._lab.strike(host, fault.in_lab)
+            self._lab.inject(host, fault.in_lab)
             return
-        command = faults.strike(fault, self._peers(host), seconds + RESCUE_SECONDS)
+        command = faults.inject_command(fault, self._peers(host), seconds + RESCUE_SECONDS)
         self.work(host, command, COMMAND_SECONDS)
 
     def repair(self, fault: Fault, host: str) -> None:
@@ -124,8 +124,8 @@ class Scene(Remote):
         try:
             retry_until(
                 lambda: self._connections.run(host, faults.undo(), timeout_seconds=COMMAND_SECONDS),
-                seconds=SPEAK_SECONDS,
-                poll_seconds=SPEAK_POLL_SECONDS,
+                seconds=UNDO_RETRY_SECONDS,
+                poll_seconds=UNDO_POLL_SECONDS,
             )
         except Error as error:
             raise FailedError(

@@ -10,7 +10,7 @@ import threading
 import time
 from pathlib import Path
 
-from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.connections import Connections, require_all
 from bulkhead.cluster.programs import Probe
 from bulkhead.config.inventory import Host, Inventory
 from bulkhead.errors import Error
@@ -53,7 +53,7 @@ class AddressWatch:
         for thread in self._threads:
             thread.join(END_SECONDS)
 
-    def heard(self) -> set[str]:
+    def reporting_hosts(self) -> set[str]:
         """The load balancers that have reported."""
         return {claim.host for claim in list(self.claims)}
 
@@ -109,14 +109,14 @@ class ClaimReader:
 
 def hardware(hosts: list[Host], connections: Connections) -> dict[str, str]:
     """The load balancer of each MAC address."""
-    outputs = answers_of(
+    outputs = require_all(
         connections.map_hosts(
             hosts,
             lambda host: (
                 connections.run(host, "cat /sys/class/net/*/address", sudo=False, timeout_seconds=10).stdout
             ),
         ),
-        doing="Reading the MAC addresses",
+        activity="Reading the MAC addresses",
     )
     return {mac: name for name, output in outputs.items() for mac in output.split() if mac.strip("0:")}
 

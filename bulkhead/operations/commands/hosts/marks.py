@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.connections import Connections, require_all
 from bulkhead.config.footprint import Footprint
 from bulkhead.config.inventory import Host
 from bulkhead.node.load_balancers.probe import DRAIN_MAP
@@ -52,4 +52,4 @@ def _read(connections: Connections, hosts: Sequence[Host], path: str) -> list[st
     outcomes = connections.map_hosts(
         hosts, lambda host: connections.run(host, f"[ ! -e {path} ] || cat {path}")
     )
-    return [result.stdout.strip() for result in answers_of(outcomes, doing=f"Reading {path}").values()]
+    return [result.stdout.strip() for result in require_all(outcomes, activity=f"Reading {path}").values()]

@@ -28,7 +28,7 @@ def memberships_of(survey: Survey) -> list[Membership]:
     return [kind(survey) for kind in MEMBERSHIPS]
 
 
-def make(command: str, names: Sequence[str], survey: Survey) -> Plan:
+def build_plan(command: str, names: Sequence[str], survey: Survey) -> Plan:
     """Raises RefusedError or SettingsError if the change is not safe."""
     memberships = memberships_of(survey)
     if command == REMOVE:
@@ -50,7 +50,7 @@ def make(command: str, names: Sequence[str], survey: Survey) -> Plan:
     return _arrival(command, names, survey, memberships)
 
 
-def make_tier_removal(names: Sequence[str], tiers: Sequence[str], survey: Survey) -> Plan:
+def plan_tier_removal(names: Sequence[str], tiers: Sequence[str], survey: Survey) -> Plan:
     """The plan of `host.remove --tier`. Like a full removal, it takes two runs."""
     all_memberships = memberships_of(survey)
     memberships = [membership for membership in all_memberships if membership.group in tiers]

@@ -6,7 +6,7 @@ This is not a deploy: it runs no migration, and does not change the release hist
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.connections import Connections, require_all
 from bulkhead.config.description.background import needs_workers
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
@@ -86,5 +86,5 @@ def install(peers: Peers, release: Release, name: str, inventory: Inventory | No
     cluster = DeployCluster(inventory, peers.connections, peers.actions, application, release)
     listing = facts.listing(peers.connections, inventory.host(name))
     if not listing["releases"].get(release.id):
-        answers_of(cluster.send([name]), doing=f"Sending {release.id}")
+        require_all(cluster.send([name]), activity=f"Sending {release.id}")
     cluster.switch(name, Target(release.id, release.manifest.sha256))

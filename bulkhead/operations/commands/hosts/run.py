@@ -21,7 +21,7 @@ from bulkhead.config.tiers import TIERS
 from bulkhead.errors import FATAL, CancelledError, Error, FailedError, SettingsError
 from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.hosts import leftovers, marks, release
-from bulkhead.operations.commands.hosts.plan import Plan, make, make_tier_removal, memberships_of
+from bulkhead.operations.commands.hosts.plan import Plan, build_plan, memberships_of, plan_tier_removal
 from bulkhead.operations.releases import checkout
 from bulkhead.operations.skeleton import playbooks, rolling
 from bulkhead.operations.skeleton.membership import ADD, REMOVE, Membership, Peers
@@ -84,7 +84,7 @@ def operate(
     with operation.locked(connections, exempt=names) as actions:
         project = checkout.current(operation.inventory, connections)
         survey = take(operation.inventory, connections, names)
-        plan = make_tier_removal(names, tiers, survey) if tiers else make(operation.kind, names, survey)
+        plan = plan_tier_removal(names, tiers, survey) if tiers else build_plan(operation.kind, names, survey)
         change = Change(operation, connections, actions, survey, plan)
         steps = change.steps()
         operation.say(f"{operation.name} in {operation.inventory.environment_name}:")
@@ -163,7 +163,7 @@ class Change:
         self._public = [
             address
             for address in self._inventory.public
-            if address not in self._closing and not outside.ask(self._inventory, address).problem
+            if address not in self._closing and not outside.check_address(self._inventory, address).problem
         ]
 
     def steps(self) -> list[Step]:
@@ -394,7 +394,7 @@ class Change:
                 (mark.host, mark.group, mark.suffix) for mark in self._marks
             }:
                 report.claims[f"workers{own.suffix}"] = ["workers"]
-        rolling.put_back(name, services, report)
+        rolling.return_to_service(name, services, report)
 
     def _finish(self, report: Report) -> None:
         """Runs last, because `host.replace` treats a host without the joining file as the old one."""
@@ -405,7 +405,7 @@ class Change:
 
     def _verify(self) -> None:
         def problems() -> list[str]:
-            responses = {vip.name: outside.ask(self._inventory, vip) for vip in self._public}
+            responses = {vip.name: outside.check_address(self._inventory, vip) for vip in self._public}
             return [f"{name}: {response.problem}" for name, response in responses.items() if response.problem]
 
         if failures := poll_until(

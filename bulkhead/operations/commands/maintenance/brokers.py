@@ -21,10 +21,10 @@ from bulkhead.status.tiers.brokers import facts as broker_facts
 @dataclass(frozen=True)
 class Step:
     host: str
-    leads: tuple[str, ...]  # queues
+    led_queues: tuple[str, ...]  # queues
 
     def __str__(self) -> str:
-        return f"{self.host}  leads {listed(self.leads)}"
+        return f"{self.host}  leads {listed(self.led_queues)}"
 
 
 def plan(brokers: Brokers) -> list[Step]:
@@ -50,7 +50,7 @@ def restart(operation: Operation, connections: Connections) -> None:
 
 
 def run(operation: Operation, brokers: Brokers) -> None:
-    hosts = {step.host: f"leads {listed(step.leads)}" for step in plan(brokers)}
+    hosts = {step.host: f"leads {listed(step.led_queues)}" for step in plan(brokers)}
 
     def restart_one(host: str, _report: Report) -> None:
         """The host's program drains the broker, and completes the restart even without the controller."""

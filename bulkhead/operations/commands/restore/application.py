@@ -14,7 +14,7 @@ from bulkhead.operations.skeleton.moment import moment_of
 from bulkhead.operations.skeleton.operation import Operation
 
 
-def is_meant(inventory: Inventory, to: str | None, *, all_apps: bool) -> bool:
+def is_selected(inventory: Inventory, to: str | None, *, all_apps: bool) -> bool:
     """Whether to restore one application instead of the cluster. Raises SettingsError if that is unclear."""
     if to is None or all_apps or not inventory.has_several:
         return False

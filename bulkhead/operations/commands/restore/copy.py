@@ -86,7 +86,7 @@ def _start_copy(operation: Operation, databases: Databases, host: str, to: str) 
 
 
 def primary_of(members: Mapping[str, DatabaseHost]) -> DatabaseHost | None:
-    return next((member for member in members.values() if member.leads and not member.foreign), None)
+    return next((member for member in members.values() if member.is_primary and not member.foreign), None)
 
 
 def order_for(moment: Moment, source: Source) -> Order:

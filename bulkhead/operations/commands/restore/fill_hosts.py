@@ -10,7 +10,7 @@ from secrets import token_hex
 from typing import IO, Any
 
 from bulkhead.cluster import ledger
-from bulkhead.cluster.connections import Connections, answers_of
+from bulkhead.cluster.connections import Connections, require_all
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import AS_POSTGRES, Probe, last_line
 from bulkhead.cluster.relay import LIMIT_SECONDS, End
@@ -110,7 +110,7 @@ def _from_directory(options: str) -> str:
 
 def choose_host(members: Mapping[str, DatabaseHost], taken: Sequence[str]) -> DatabaseHost:
     """The host for the copy: a standby, unless the primary is alone. `taken` hosts have a copy already."""
-    standbys = [member for member in members.values() if not member.leads] or list(members.values())
+    standbys = [member for member in members.values() if not member.is_primary] or list(members.values())
     available = [member for member in standbys if member.host not in taken]
     if not available:
         raise _occupied([member.host for member in standbys])
@@ -352,13 +352,13 @@ class TargetEnvironment(LiveDatabase):
         """Returns when no worker, scheduler, process or timer runs."""
         cluster = WorkerCluster(self._inventory, self._connections, self._actions)
         outcomes = self._connections.map_hosts(self.workers, lambda host: cluster.drain(host.name))
-        record("drained", hosts=list(answers_of(outcomes, doing="Stopping the workers")))
+        record("drained", hosts=list(require_all(outcomes, activity="Stopping the workers")))
 
     def resume(self) -> list[str]:
         """Undoes `drain`, except on hosts that were drained before. Returns those."""
         cluster = WorkerCluster(self._inventory, self._connections, self._actions)
         outcomes = self._connections.map_hosts(self._in_service, lambda host: cluster.undrain(host.name))
-        answers_of(outcomes, doing="Starting the workers")
+        require_all(outcomes, activity="Starting the workers")
         return [host.name for host in self.workers if host not in self._in_service]
 
     def swap(self) -> None:

@@ -183,7 +183,7 @@ def choose_source(
     `archives`: first make the primary archive them. `may_lose`: continue if it cannot.
     """
     plan.require_possible(moment, host)
-    primary = next((member for member in members.values() if member.leads and not member.foreign), None)
+    primary = next((member for member in members.values() if member.is_primary and not member.foreign), None)
     if primary is not None and archives:
         try:
             databases.archive_present(primary.host)
@@ -320,12 +320,12 @@ def _promote(
     operation: Operation, databases: Databases, planned: RestorePlan, journal: _Journal, steps: screen.Steps
 ) -> None:
     steps.step("become the primary with the restored data", host=planned.host)
-    if not journal.progress.has(history.LEADS):
+    if not journal.progress.has(history.PROMOTED):
         _clear_cache(operation, databases, steps)
         databases.forget(planned.host)
         databases.start(planned.host)
         databases.wait_until_primary(planned.host)
-        journal(history.LEADS, host=planned.host)
+        journal(history.PROMOTED, host=planned.host)
     # In a recovery, load balancers and application servers may not exist yet.
     address = "" if planned.recovers else databases.check_from_outside()
     steps.note(
@@ -386,7 +386,7 @@ def _roll_back(operation: Operation, databases: Databases, interrupted: Progress
     operation.say(
         f"{planned.leader} becomes the primary again, with all the data that it had when it was stopped."
     )
-    if interrupted.has(history.LEADS):
+    if interrupted.has(history.PROMOTED):
         operation.say(f"Everything written to {planned.host} since then will be lost.")
     if not operation.confirm("Roll back to the data from before the restore?"):
         return

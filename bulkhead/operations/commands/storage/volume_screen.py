@@ -14,8 +14,8 @@ from bulkhead.config.environment import Volume
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, HostError
 from bulkhead.operations.commands.storage.cluster import DOCS, StorageCluster
+from bulkhead.status.audit import Finding
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import Finding
 from bulkhead.status.render import verdict
 from bulkhead.status.report import exit_code_of
 from bulkhead.status.units import byte_count
@@ -83,10 +83,12 @@ class VolumeUse:
         return findings
 
 
-def combine(volumes: Iterable[Volume], answers: Mapping[str, Mapping[str, Any] | Error]) -> list[VolumeUse]:
+def combine(
+    volumes: Iterable[Volume], measurements: Mapping[str, Mapping[str, Any] | Error]
+) -> list[VolumeUse]:
     """One row for each volume of the inventory, from the reports of all hosts."""
     first: Mapping[str, Any] = next(
-        (result for result in answers.values() if not isinstance(result, Error)), {}
+        (result for result in measurements.values() if not isinstance(result, Error)), {}
     )
     rows = []
     for volume in volumes:
@@ -94,7 +96,7 @@ def combine(volumes: Iterable[Volume], answers: Mapping[str, Mapping[str, Any] |
             continue
         writes: dict[str, float | str] = {}
         reports: list[Mapping[str, Any]] = []
-        for host, result in answers.items():
+        for host, result in measurements.items():
             if isinstance(result, Error):
                 reason = result.reason if isinstance(result, HostError) else result.message
                 writes[host] = reason.splitlines()[0]
@@ -129,8 +131,8 @@ def combine(volumes: Iterable[Volume], answers: Mapping[str, Mapping[str, Any] |
 
 def run(*, as_json: bool = False) -> int:
     with cluster() as (inventory, connections):
-        answers = StorageCluster(inventory, connections, None).measure()
-        rows = combine(inventory.checked_volumes(), answers)
+        measurements = StorageCluster(inventory, connections, None).measure()
+        rows = combine(inventory.checked_volumes(), measurements)
     findings = tuple(finding for row in rows for finding in row.findings)
     code = exit_code_of(findings)
     if as_json:
@@ -145,11 +147,11 @@ def run(*, as_json: bool = False) -> int:
     return code
 
 
-def table(seen: Iterable[VolumeUse]) -> Table:
+def table(volumes: Iterable[VolumeUse]) -> Table:
     rendered = columns(
         "volume", "state", "used", "quota", "inodes", "repositories", "old copies", "small write"
     )
-    for row in seen:
+    for row in volumes:
         times = [result for result in row.writes.values() if isinstance(result, float)]
         failing = [host for host, result in row.writes.items() if isinstance(result, str)]
         write = f"{min(times):.1f} to {max(times):.1f} ms" if times else ""

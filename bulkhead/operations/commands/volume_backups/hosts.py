@@ -24,7 +24,7 @@ PROGRAM = Program("volume-backup")
 QUERY_SECONDS = 300.0  # a bucket may respond slowly
 START_SECONDS = 60.0
 # A host that is unreachable for this long counts as lost. Its work continues without the controller.
-PATIENCE_SECONDS = 120.0
+UNREACHABLE_SECONDS = 120.0
 POLL_SECONDS = 2.0
 _IS_PRIMARY = "grep --quiet 'ro:Primary/.* r' /proc/drbd"  # and not frozen
 
@@ -96,15 +96,15 @@ class VolumeHosts(Remote):
         """Starts a restore. Repeating an order resumes it."""
         self._act(order.volume, PROGRAM.command("begin", json.dumps(asdict(order))))
 
-    def start(self, volume: str, what: str) -> None:
-        """Starts the service instance `what`: `now-VOLUME`, `accept-VOLUME` or `drill`."""
-        self._act(volume, f"systemctl start --no-block volume-backup@{what}.service")
+    def start(self, volume: str, action: str) -> None:
+        """Starts the service instance `action`: `now-VOLUME`, `accept-VOLUME` or `drill`."""
+        self._act(volume, f"systemctl start --no-block volume-backup@{action}.service")
 
     def state(self, volume: str) -> Mapping[str, Any]:
         """The state that the host's services have recorded."""
         return retry_until(
             lambda: self._query(volume, "status", START_SECONDS),
-            seconds=PATIENCE_SECONDS,
+            seconds=UNREACHABLE_SECONDS,
             poll_seconds=POLL_SECONDS,
         )
 

@@ -11,9 +11,9 @@ DIRECT_BYTES = 5_000_000  # uploading this much in total is faster than waiting 
 CLIENTS_PER_SOURCE = 3
 ATTEMPTS = 2  # sources that a host tries; also the failures after which a source is no longer used
 # Hosts wait for a source as long as a healthy transfer takes. Then the controller starts a second upload.
-PATIENCE_SECONDS = 10.0
+SOURCE_WAIT_SECONDS = 10.0
 HEALTHY_BYTES_PER_SECOND = 5_000_000  # including the time to unpack them
-PATIENCE_FACTOR = 4  # for each further upload: they share the uplink, which may be what is slow
+WAIT_FACTOR = 4  # for each further upload: they share the uplink, which may be what is slow
 POLL_SECONDS = 0.5
 
 
@@ -55,10 +55,10 @@ class Sources:
                 self._changed.notify_all()
 
     def _choose(self, host: str, size: int, tried: Collection[str]) -> str | None:
-        patience = PATIENCE_SECONDS + size / HEALTHY_BYTES_PER_SECOND
+        wait_seconds = SOURCE_WAIT_SECONDS + size / HEALTHY_BYTES_PER_SECOND
         is_large = (self._host_count - 1) * size >= DIRECT_BYTES
         with self._changed:
-            deadline = time.monotonic() + patience
+            deadline = time.monotonic() + wait_seconds
             while is_large and len(tried) < ATTEMPTS and host not in self._uploads and not self._is_blocked():
                 usable = [
                     name for name in self._ready if name not in tried and self._failures[name] < ATTEMPTS
@@ -68,7 +68,7 @@ class Sources:
                 if best and (self._clients[best] < CLIENTS_PER_SOURCE or time.monotonic() > deadline):
                     self._clients[best] += 1
                     return best
-                limit = patience * PATIENCE_FACTOR ** (len(self._uploads) - 1)
+                limit = wait_seconds * WAIT_FACTOR ** (len(self._uploads) - 1)
                 if not best and all(time.monotonic() - since > limit for since in self._uploads.values()):
                     break
                 self._changed.wait(POLL_SECONDS)

@@ -21,8 +21,8 @@ from bulkhead.operations.tiers.app_servers.pools import (
     Balancers,
     ServerPool,
     all_pools,
-    ask_balancers,
     pools_of,
+    read_balancers,
 )
 
 MARKS = Program("haproxy-marks")
@@ -78,7 +78,7 @@ class Pools(Remote):
         """Returns their statistics, at most SHARED_SECONDS old and never older than the latest mark."""
         with self._statistics_lock:
             if time.monotonic() >= self._fresh_until:
-                self._balancers = ask_balancers(self._inventory, self._connections)[0]
+                self._balancers = read_balancers(self._inventory, self._connections)[0]
                 self._fresh_until = time.monotonic() + SHARED_SECONDS
             return self._balancers
 

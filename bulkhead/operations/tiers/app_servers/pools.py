@@ -73,7 +73,7 @@ def _paths(application: Application, pool: HttpPool) -> tuple[str, ...]:
     return tuple(dict.fromkeys((application.health.ready or ANY_PAGE, *(pool.smoke_paths or [page]))))
 
 
-def ask_balancers(
+def read_balancers(
     inventory: Inventory, connections: Connections
 ) -> tuple[dict[str, Statistics], dict[str, str]]:
     """Returns the statistics of each reachable load balancer, and the error of each other one."""

@@ -20,7 +20,7 @@ HINTS = {
 }
 
 
-def judge(
+def enforce(
     checks: Checks,
     host: str,
     problems: Iterable[Mapping[str, Any]],

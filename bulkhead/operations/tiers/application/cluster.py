@@ -84,7 +84,7 @@ class DeployCluster(Pools):
         """Raises RefusedError if a problem of the settings blocks the deploy."""
         live_settings.require_accepted(self._inventory, self._connections, self._inventory.host(host))
         problems = self.load_settings(host, release)["problems"]
-        checks.judge(
+        checks.enforce(
             self._application.checks,
             host,
             problems,

@@ -18,10 +18,10 @@ from bulkhead.operations.tiers.app_servers.pools import (
     Balancers,
     Mark,
     ServerPool,
-    ask_balancers,
     disagreements,
     drained_in,
     pools_of,
+    read_balancers,
     serving,
 )
 from bulkhead.operations.tiers.application.hosts import AppNode, Target
@@ -57,7 +57,7 @@ def gather(inventory: Inventory, connections: Connections, application: Applicat
     servers, workers = application_hosts(inventory, application)
     hosts = [*workers, *(host for host in servers if host not in workers)]
     with ThreadPoolExecutor(1) as background:
-        asked = background.submit(ask_balancers, inventory, connections)
+        asked = background.submit(read_balancers, inventory, connections)
         listings = connections.map_hosts(hosts, lambda host: listing(connections, host))
     balancers, silent = asked.result()
     nodes: dict[str, AppNode] = {}
@@ -158,7 +158,7 @@ def settled(inventory: Inventory, connections: Connections, application: Applica
     )
 
 
-def require_sound(
+def require_healthy(
     facts: DeployFacts,
     target: Target,
     pools: Sequence[ServerPool],

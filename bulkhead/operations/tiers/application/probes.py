@@ -67,7 +67,7 @@ class ServerProbes:
     def _problems(self, host: str, release: str, requests: Sequence[tuple[int, str]]) -> list[str]:
         name = self._host_header(host)
         rows = self._send(host, asks=requests, host=name)
-        return [problem for row in rows if (problem := wrong_with(row, self._ready, release, name))]
+        return [problem for row in rows if (problem := problem_in(row, self._ready, release, name))]
 
     def _host_header(self, host: str) -> str:
         address = next(iter(self._inventory.public_addresses), host)
@@ -89,7 +89,7 @@ class ServerProbes:
         raise FailedError(f"No load balancer could send a probe to {server}: {'; '.join(problems)}")
 
 
-def wrong_with(row: Sequence[Any], ready: str | None, release: str, host: str = "") -> str:
+def problem_in(row: Sequence[Any], ready: str | None, release: str, host: str = "") -> str:
     """Returns the problem in a probe's response to a request for `host`, or ""."""
     _port, path, status, _milliseconds, served_by, text, *more = row
     title = re.search(r"<title>(.+?)</title>", text, re.DOTALL | re.IGNORECASE)

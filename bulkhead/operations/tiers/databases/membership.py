@@ -83,7 +83,7 @@ class DatabaseMembership(Membership):
         current = {
             repository.name
             for node in survey.nodes_of(self.group)
-            if node.backups and node.backups.leads
+            if node.backups and node.backups.is_primary
             for repository in node.backups.repositories
             if repository.backups and repository.name in survey.machines
         }

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from bulkhead.cluster.connections import Connections, Result, answers_of
+from bulkhead.cluster.connections import Connections, Result, require_all
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
 from bulkhead.config.inventory import Host, Inventory
@@ -28,12 +28,12 @@ def maintenance_mode(inventory: Inventory, connections: Connections, actions: Ac
         )
 
     try:
-        answers_of(switch("on"), doing="Turning on maintenance mode")
+        require_all(switch("on"), activity="Turning on maintenance mode")
         yield
     finally:
         with signals.undisturbed():
             outcomes = switch("off")
-    answers_of(outcomes, doing="Turning off maintenance mode")
+    require_all(outcomes, activity="Turning off maintenance mode")
 
 
 def require_login(inventory: Inventory, connections: Connections, name: str) -> None:

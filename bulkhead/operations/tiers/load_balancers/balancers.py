@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from bulkhead.cluster.connections import answers_of
+from bulkhead.cluster.connections import require_all
 from bulkhead.cluster.programs import Program, Runner
 from bulkhead.config.inventory import VirtualAddress
 from bulkhead.errors import Error, FailedError, SettingsError
@@ -20,7 +20,7 @@ from bulkhead.operations.tiers.load_balancers.hold import clients_held
 from bulkhead.operations.tiers.load_balancers.neighbours import NeighbourTable
 from bulkhead.status import facts, outside
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.outside import Answer
+from bulkhead.status.outside import AddressCheck
 from bulkhead.status.tiers.load_balancers import addresses, tier
 
 HOLD_DIRECTORY = "/run/keepalived/hold"
@@ -84,7 +84,7 @@ class LoadBalancers(Facade):
     pauses: Sequence[tuple[float, float]] = ()  # when each `requests_paused` started and finished
 
     def hand_over_states(self) -> Mapping[str, HandOverState]:
-        results = answers_of(self._query(self._hosts, "tell"), doing="Querying the load balancers")
+        results = require_all(self._query(self._hosts, "tell"), activity="Querying the load balancers")
         return {name: parse(result) for name, result in results.items()}
 
     def connections(self, hosts: Collection[str]) -> Mapping[str, OpenConnections | Error]:
@@ -116,18 +116,18 @@ class LoadBalancers(Facade):
             lambda host: HAND_OVER.json(self._connections, host, action, seconds=15),
         )
 
-    def wires(self) -> Mapping[str, NeighbourTable | None]:
+    def neighbour_tables(self) -> Mapping[str, NeighbourTable | None]:
         """The neighbour table of every host, or None if it is unreachable. Includes the controller's table if
         it is on the VIPs' network."""
         results = self._connections.map_hosts(
             self._inventory.everyone.values(),
             lambda host: neighbours.parse(
                 self._connections.run(
-                    host, neighbours.SHOW, sudo=False, timeout_seconds=facts.PATIENCE_SECONDS
+                    host, neighbours.SHOW, sudo=False, timeout_seconds=facts.MAX_WAIT_SECONDS
                 ).stdout
             ),
             timeout_seconds=facts.HOSTS_TIMEOUT_SECONDS,
-            patience_seconds=facts.PATIENCE_SECONDS,
+            max_wait_seconds=facts.MAX_WAIT_SECONDS,
         )
         tables = {name: None if isinstance(result, Error) else result for name, result in results.items()}
         here = neighbours.here([virtual.address for virtual in self._inventory.virtual_addresses])
@@ -137,12 +137,12 @@ class LoadBalancers(Facade):
         # `to` compares the full address, so that .10 does not match .101. An old owner keeps the address on
         # lo for its connections, which does not count as owning it.
         command = f"ip -oneline address show to {shlex.quote(address)}"
-        results = answers_of(
+        results = require_all(
             self._connections.map_hosts(
                 self._hosts.values(),
                 lambda host: self._connections.run(host, command, sudo=False, timeout_seconds=5).stdout,
             ),
-            doing=f"Looking for {address}",
+            activity=f"Looking for {address}",
         )
         return [
             name
@@ -169,7 +169,7 @@ class LoadBalancers(Facade):
     def _hand_over(self, host: str, *arguments: str) -> None:
         self.work(host, HAND_OVER.command(*arguments), 15)
 
-    def farewell(self, host: str) -> None:
+    def end_keep_alive(self, host: str) -> None:
         """Reloads HAProxy. The old process then adds "Connection: close" to each response, so that clients
         with a busy keep-alive connection reconnect."""
         self.work(host, "systemctl reload haproxy", RELOAD_SECONDS)
@@ -193,13 +193,13 @@ class LoadBalancers(Facade):
                 hint=hints,
             ) from None
 
-    def _run_on_all(self, runner: Runner, hosts: list[str], command: str, doing: str) -> None:
-        answers_of(
+    def _run_on_all(self, runner: Runner, hosts: list[str], command: str, activity: str) -> None:
+        require_all(
             self._connections.map_hosts(
                 [self._hosts[host] for host in hosts],
                 lambda host: runner.run(host, command, timeout_seconds=15),
             ),
-            doing=doing,
+            activity=activity,
         )
 
     def state(self, host: str, name: str) -> str:
@@ -211,8 +211,8 @@ class LoadBalancers(Facade):
         states = dict(line.split(maxsplit=1) for line in output.splitlines() if " " in line)
         return states.get(name, "it has no such address")
 
-    def ask(self, address: VirtualAddress) -> Answer:
-        return outside.ask(self._inventory, address)
+    def check_address(self, address: VirtualAddress) -> AddressCheck:
+        return outside.check_address(self._inventory, address)
 
     def own(self, host: str, address: str) -> str:
         """The load balancer's own address, of the same family (IPv4 or IPv6) as the virtual one."""

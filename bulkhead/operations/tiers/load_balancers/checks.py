@@ -64,7 +64,7 @@ def before(
     """Raises RefusedError for a violation that blocks the operation. Prints the other violations, and returns
     those that the operation does not fix."""
     report = poll_until(
-        lambda: invariants.judge(addresses, nodes, states, balancers),
+        lambda: invariants.evaluate(addresses, nodes, states, balancers),
         # A host may not have learned of an address's last move yet. Other violations do not clear with time.
         lambda report: not any(not violation.hosts for violation in _blocking(report, rests)),
         seconds=HOLDS_SECONDS,

@@ -22,7 +22,7 @@ from bulkhead.terminal import signals
 # A move takes well under a second. During that time, the address may have no owner.
 MOVE_SECONDS = 3.0
 SETTLE_SECONDS = 10.0
-ANSWER_SECONDS = 5.0
+RESPONSE_SECONDS = 5.0
 POLL_SECONDS = 0.1
 DRAIN_POLL_SECONDS = 1.0
 PAUSE_SECONDS = 2.5  # one poll, and the pause itself
@@ -125,10 +125,10 @@ def verify(one: Move, balancers: LoadBalancers) -> str:
     if one.address.kind != "public":
         return ""
     response = poll_until(
-        lambda: balancers.ask(one.address),
+        lambda: balancers.check_address(one.address),
         # Any status will do: before the first release, the load balancer returns 503.
         lambda response: response.code is not None,
-        seconds=ANSWER_SECONDS,
+        seconds=RESPONSE_SECONDS,
         poll_seconds=POLL_SECONDS,
     )
     if response.code is None:
@@ -223,7 +223,7 @@ def _must_reload(move: Move, seconds: float, owner: HandOverState) -> bool:
 def _reload(owner: str, balancers: LoadBalancers, say: Callable[[str], None]) -> None:
     """Reports an error instead of raising it. Busy connections are then closed at the deadline."""
     try:
-        balancers.farewell(owner)
+        balancers.end_keep_alive(owner)
     except FATAL:
         raise
     except Error as error:

@@ -12,7 +12,7 @@ from bulkhead.node.waiting import poll_until
 
 # A hold expires on the load balancers after this time. templates/haproxy/postgres.cfg.j2 allows 20 s.
 HOLD_SECONDS = 15
-ANSWER_SECONDS = 5.0
+RESPONSE_SECONDS = 5.0
 POLL_SECONDS = 0.05
 BACK_ENDS = ("postgres_primary", "postgres_primary_pooled")  # the second one takes its health from the first
 
@@ -37,7 +37,7 @@ def clients_held(
     def send(hosts: Iterable[Host], *commands: str) -> dict[str, str]:
         """Returns the response to the last command, for each host that is reachable."""
         results = connections.map_hosts(
-            hosts, lambda host: api.commands(host, *commands), timeout_seconds=ANSWER_SECONDS
+            hosts, lambda host: api.commands(host, *commands), timeout_seconds=RESPONSE_SECONDS
         )
         return {name: result[-1] for name, result in results.items() if not isinstance(result, Error)}
 

@@ -16,8 +16,8 @@ from bulkhead.operations.tiers.load_balancers.readiness import (
     Command,
     differing_files,
     drained,
-    lay_again,
     mark_alike,
+    reinstall_hint,
     renew,
 )
 from bulkhead.status.host_facts import HostFacts
@@ -45,40 +45,40 @@ class Observations:
     addresses: tuple[VirtualAddress, ...]
     nodes: Mapping[str, HostFacts]  # the load balancers
     states: Mapping[str, HandOverState]
-    wires: Mapping[str, NeighbourTable]  # of every host that responded
+    neighbour_tables: Mapping[str, NeighbourTable]  # of every host that responded
     command: Command
     misplaced: Callable[[VirtualAddress, HostFacts], str] = lambda _address, _owner: ""
 
 
-def one_owner(seen: Observations) -> Iterator[Violation]:
-    for address in seen.addresses:
-        owners = owners_of(seen.nodes, address)
+def one_owner(observed: Observations) -> Iterator[Violation]:
+    for address in observed.addresses:
+        owners = owners_of(observed.nodes, address)
         if len(owners) != 1:
             message = f"{address.name} ({address.address}) has {len(owners)} owners: {listed(owners)}"
             yield Violation(message, "See why: bulkhead status")
 
 
-def sent_to_owner(seen: Observations) -> Iterator[Violation]:
-    for address in seen.addresses:
-        owners = owners_of(seen.nodes, address)
+def sent_to_owner(observed: Observations) -> Iterator[Violation]:
+    for address in observed.addresses:
+        owners = owners_of(observed.nodes, address)
         if (
             address.in_cloud
             and len(owners) == 1
-            and (message := seen.misplaced(address, seen.nodes[owners[0]]))
+            and (message := observed.misplaced(address, observed.nodes[owners[0]]))
         ):
-            journal = seen.command(owners[0], "sudo journalctl -u bulkhead-cloud-addresses -n 50")
+            journal = observed.command(owners[0], "sudo journalctl -u bulkhead-cloud-addresses -n 50")
             yield Violation(message, f"See why: {journal}")
 
 
-def neighbours_agree(seen: Observations) -> Iterator[Violation]:
-    for address in seen.addresses:
-        owners = owners_of(seen.nodes, address)
-        if len(owners) != 1 or owners[0] not in seen.wires:
+def neighbours_agree(observed: Observations) -> Iterator[Violation]:
+    for address in observed.addresses:
+        owners = owners_of(observed.nodes, address)
+        if len(owners) != 1 or owners[0] not in observed.neighbour_tables:
             continue
-        owner_macs = seen.wires[owners[0]].own
+        owner_macs = observed.neighbour_tables[owners[0]].own
         stale = {
             host: mac
-            for host, table in seen.wires.items()
+            for host, table in observed.neighbour_tables.items()
             if host != owners[0] and (mac := table.neighbours.get(address.address)) not in (None, *owner_macs)
         }
         if not stale:
@@ -86,59 +86,61 @@ def neighbours_agree(seen: Observations) -> Iterator[Violation]:
         # If all stale entries point to one load balancer, moving the address there fixes them.
         receivers = {
             name
-            for name in seen.nodes
-            if name in seen.wires and set(stale.values()) <= seen.wires[name].own and name not in stale
+            for name in observed.nodes
+            if name in observed.neighbour_tables
+            and set(stale.values()) <= observed.neighbour_tables[name].own
+            and name not in stale
         }
         yield Violation(
             f"{address.name} ({address.address}) is on {owners[0]}, but {listed(stale)} would send its "
             "packets to another host",
             "Flush the stale neighbour entry: "
             + "\n  ".join(
-                seen.command(host, f"sudo ip neighbour flush nud all to {address.address}")
+                observed.command(host, f"sudo ip neighbour flush nud all to {address.address}")
                 for host in list(stale)[:MOST_COMMANDS]
             ),
             right_when=(address.name, receivers.pop()) if receivers else None,
         )
 
 
-def reports_drains(seen: Observations) -> Iterator[Violation]:
-    for name, node in seen.nodes.items():
+def reports_drains(observed: Observations) -> Iterator[Violation]:
+    for name, node in observed.nodes.items():
         if node.haproxy is None:
             yield Violation(
                 f"{name}: its HAProxy does not report which servers are drained",
-                "See why: " + seen.command(name, "sudo journalctl -u haproxy -n 50"),
+                "See why: " + observed.command(name, "sudo journalctl -u haproxy -n 50"),
                 frozenset({name}),
             )
 
 
-def alike(seen: Observations) -> Iterator[Violation]:
-    names = list(seen.states)
+def alike(observed: Observations) -> Iterator[Violation]:
+    names = list(observed.states)
     for first, other in ((names[0], other) for other in names[1:]):
         both = frozenset({first, other})
-        if files := differing_files(seen.states[first], seen.states[other]):
+        if files := differing_files(observed.states[first], observed.states[other]):
             yield Violation(f"{first} and {other} differ in {listed(files)}", f"Converge: {CONVERGE}", both)
-        if None in (seen.nodes[first].haproxy, seen.nodes[other].haproxy):
+        if None in (observed.nodes[first].haproxy, observed.nodes[other].haproxy):
             continue  # told_servers reports it
-        if differing := drained(seen.nodes[first]) ^ drained(seen.nodes[other]):
+        if differing := drained(observed.nodes[first]) ^ drained(observed.nodes[other]):
             yield Violation(
                 f"{first} and {other} have different drained servers: {listed(sorted(differing))}",
-                mark_alike(first, other, seen.nodes, seen.command),
+                mark_alike(first, other, observed.nodes, observed.command),
                 both,
             )
 
 
-def certificates(seen: Observations) -> Iterator[Violation]:
-    for host, state in seen.states.items():
+def certificates(observed: Observations) -> Iterator[Violation]:
+    for host, state in observed.states.items():
         for file, days in state.certificates.items():
             if days < LEAST_DAYS:
                 message = f"{host}: certificate {file} has expired, or expires within {LEAST_DAYS} day"
                 yield Violation(message, renew(host), frozenset({host}), of_takers=True)
 
 
-def can_hand_over(seen: Observations) -> Iterator[Violation]:
-    for host, state in seen.states.items():
+def can_hand_over(observed: Observations) -> Iterator[Violation]:
+    for host, state in observed.states.items():
         for missing in state.missing:
-            yield Violation(f"{host}: {missing}", lay_again(host), frozenset({host}))
+            yield Violation(f"{host}: {missing}", reinstall_hint(host), frozenset({host}))
 
 
 IN_CLOUD = "the cloud routes each address to its owner"
@@ -178,17 +180,17 @@ def check_all(addresses: tuple[VirtualAddress, ...], balancers: LoadBalancers) -
             for name, reason in unreachable.items()
         ]
         return InvariantReport({REACHED: violations}, len(nodes), len(nodes) - len(unreachable))
-    return judge(addresses, nodes, balancers.hand_over_states(), balancers)
+    return evaluate(addresses, nodes, balancers.hand_over_states(), balancers)
 
 
-def judge(
+def evaluate(
     addresses: tuple[VirtualAddress, ...],
     nodes: Mapping[str, HostFacts],
     states: Mapping[str, HandOverState],
     balancers: LoadBalancers,
 ) -> InvariantReport:
     """Reuses the facts that the load balancers have reported. Only the neighbour tables are read again."""
-    results = balancers.wires()
+    results = balancers.neighbour_tables()
     tables = {name: table for name, table in results.items() if table is not None}
     observations = Observations(addresses, nodes, states, tables, balancers.command, balancers.misplaced)
     in_cloud = any(address.in_cloud for address in addresses)

@@ -39,7 +39,7 @@ def home(addresses: tuple[VirtualAddress, ...], nodes: Mapping[str, HostFacts]) 
 
 
 def away(
-    what: str | None, addresses: tuple[VirtualAddress, ...], nodes: Mapping[str, HostFacts]
+    target: str | None, addresses: tuple[VirtualAddress, ...], nodes: Mapping[str, HostFacts]
 ) -> list[Move]:
     """The moves of one address, or of all addresses of a load balancer, to the next load balancer. `what`
     names either; None means the only load balancer that has addresses."""
@@ -53,7 +53,7 @@ def away(
         Move(address, owner, names[(names.index(owner) + 1) % len(names)])
         for address in addresses
         for owner in owners_of(nodes, address)
-        if what in (address.name, address.address) or owner == _source(what, addresses, nodes)
+        if target in (address.name, address.address) or owner == _source(target, addresses, nodes)
     ]
 
 

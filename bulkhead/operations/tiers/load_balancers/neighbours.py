@@ -19,7 +19,7 @@ class NeighbourTable:
 
 
 def parse(output: str) -> NeighbourTable:
-    """Parses the output of LOOK."""
+    """Parses the output of SHOW."""
     links, neighbours = (json.loads(line) for line in output.strip().split("\n", 1))
     return NeighbourTable(
         own=frozenset(link["address"] for link in links if "address" in link),

@@ -92,7 +92,7 @@ def _require_running(move: Move, nodes: Mapping[str, HostFacts], command: Comman
 def _require_hand_over(move: Move, states: Mapping[str, HandOverState]) -> None:
     for host in (move.wanted, move.owner):
         if missing := states[host].missing:
-            raise _refusal(move, f"{host} cannot hand over connections: {missing[0]}", lay_again(host))
+            raise _refusal(move, f"{host} cannot hand over connections: {missing[0]}", reinstall_hint(host))
 
 
 def _require_same_configuration(move: Move, states: Mapping[str, HandOverState]) -> None:
@@ -151,7 +151,7 @@ def _require_certificates(move: Move, states: Mapping[str, HandOverState]) -> No
 # --- hints --------------------------------------------------------------------------------------------------
 
 
-def lay_again(host: str) -> str:
+def reinstall_hint(host: str) -> str:
     return f"Reinstall the rules: {CONVERGE} --limit {host}"
 
 

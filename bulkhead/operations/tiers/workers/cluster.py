@@ -152,9 +152,9 @@ def serves(node: HostFacts, tier: Tier) -> frozenset[str]:
         name
         for name in tier.deadlines
         if release.queues.get(name, {}).get(release.current) == RUNNING
-        and not release.said.get(f"{tier.application}-queue-{name}@{release.current}.service", "").startswith(
-            NO_BROKER
-        )
+        and not release.status_texts.get(
+            f"{tier.application}-queue-{name}@{release.current}.service", ""
+        ).startswith(NO_BROKER)
     }
     beat = {SCHEDULER} if release.beat.get("beat", {}).get(release.current) == RUNNING else set()
     processes = {

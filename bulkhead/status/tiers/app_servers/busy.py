@@ -3,28 +3,28 @@
 from collections.abc import Mapping
 
 from bulkhead.cluster.busy import Busy
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import Judge
 from bulkhead.status.units import duration
 
 SHOWN_PATHS = 3
 
 
-def busy(judge: Judge) -> Mapping[str, Busy]:
+def busy(audit: Audit) -> Mapping[str, Busy]:
     """Busy pools by name; adds one finding for each."""
     by_pool: dict[str, list[tuple[str, Busy]]] = {}
-    for node in judge.reached("app_servers"):
+    for node in audit.reached("app_servers"):
         for pool, load in node.busy.items():
             by_pool.setdefault(pool, []).append((node.host, load))
     pools = {pool: _merged([load for _, load in reports]) for pool, reports in by_pool.items()}
     for pool, load in pools.items():
         paths = ", ".join(f"{path} ({seconds:.1f} s, {count} times)" for path, count, seconds in load.slowest)
-        judge.report(
+        audit.report(
             Code.pool_saturated,
             pool,
             f"pool {pool} has been busy for {duration(round(load.seconds))}: all threads are in use, "
             f"{load.waiting} requests queued" + (f"; slowest: {paths}" if paths else ""),
-            judge.journal(by_pool[pool][0][0], f"request-queue{judge.inventory.suffix}"),
+            audit.journal(by_pool[pool][0][0], f"request-queue{audit.inventory.suffix}"),
         )
     return pools
 

@@ -8,8 +8,8 @@ from bulkhead.cluster.busy import parse as parse_busy
 from bulkhead.config.tiers import CATCH_UP_UNIT, TIERS
 from bulkhead.node.application import probe
 from bulkhead.status import hosts, pools
+from bulkhead.status.audit import Audit
 from bulkhead.status.host_facts import Release, TimerState
-from bulkhead.status.judge import Judge
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
 from bulkhead.status.tiers.app_servers import busy, screen, traffic
 
@@ -28,7 +28,7 @@ def _release(report: Mapping[str, Any]) -> Release:
         singles=_running(report.get("singles", {})),
         timers={name: TimerState(**timer) for name, timer in report.get("timers", {}).items()},
         drained=report.get("drained"),
-        said=dict(report.get("said", {})),
+        status_texts=dict(report.get("said", {})),
         settings=report.get("settings", {}).get("applied"),
         behind=report.get("behind"),
         description=report.get("description", {}),
@@ -62,13 +62,13 @@ def _parse(response: Response) -> Fields:
     }
 
 
-def _check(judge: Judge) -> Fields:
+def _check(audit: Audit) -> Fields:
     return {
-        "app_servers": tuple(host.name for host in judge.inventory.hosts("app_servers")),
-        "releases": hosts.releases(judge),
-        "busy": busy.busy(judge),
-        "pools": pools.pools(judge),
-        "traffic": traffic.traffic(judge),
+        "app_servers": tuple(host.name for host in audit.inventory.hosts("app_servers")),
+        "releases": hosts.releases(audit),
+        "busy": busy.busy(audit),
+        "pools": pools.pools(audit),
+        "traffic": traffic.traffic(audit),
     }
 
 

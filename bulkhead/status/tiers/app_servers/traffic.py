@@ -7,8 +7,8 @@ from typing import Any
 
 from bulkhead.config.problem import listed
 from bulkhead.node.load_balancers.traffic_window import MIN_FAILURES, WINDOW_SECONDS
+from bulkhead.status.audit import UNKNOWN, Audit
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import UNKNOWN, Judge
 from bulkhead.status.units import duration
 from bulkhead.terminal.text import printable
 
@@ -39,22 +39,22 @@ class PoolTraffic:
     hint: str  # the command that shows why requests failed
 
 
-def traffic(judge: Judge) -> tuple[PoolTraffic, ...]:
-    nodes = judge.reached("load_balancers")
+def traffic(audit: Audit) -> tuple[PoolTraffic, ...]:
+    nodes = audit.reached("load_balancers")
     summaries = [node.traffic for node in nodes if node.traffic is not None]
     if unmetered := [
         node for node in nodes if "traffic" in node.unknown and not node.outdated and not node.late
     ]:
         hosts = [node.host for node in unmetered]
         message = f"the traffic of {listed(hosts)} is unknown: {unmetered[0].unknown.get('traffic', UNKNOWN)}"
-        judge.report(Code.traffic_unknown, hosts, message, judge.converge("load_balancers"))
-    pools = judge.pools if summaries else ()
+        audit.report(Code.traffic_unknown, hosts, message, audit.converge("load_balancers"))
+    pools = audit.pools if summaries else ()
     return tuple(
-        _pool(judge, pool, [by_pool[pool] for by_pool in summaries if pool in by_pool]) for pool in pools
+        _pool(audit, pool, [by_pool[pool] for by_pool in summaries if pool in by_pool]) for pool in pools
     )
 
 
-def _pool(judge: Judge, pool: str, summaries: Sequence[Mapping[str, Any]]) -> PoolTraffic:
+def _pool(audit: Audit, pool: str, summaries: Sequence[Mapping[str, Any]]) -> PoolTraffic:
     latencies: Counter[int] = Counter()
     for summary in summaries:
         latencies.update(dict(summary["latencies"]))
@@ -64,15 +64,15 @@ def _pool(judge: Judge, pool: str, summaries: Sequence[Mapping[str, Any]]) -> Po
     ongoing = sum(summary["ongoing"] for summary in summaries)
     period = f"in the last {duration(WINDOW_SECONDS)}"
     if any(
-        other.code == Code.pool_down.name and pool in other.subject.split(",") for other in judge.findings
+        other.code == Code.pool_down.name and pool in other.subject.split(",") for other in audit.findings
     ):
         pass  # that is the cause
     elif ongoing >= MIN_FAILURES and ongoing > MAX_FAILED_SHARE * requests:
         message = f"pool {pool}: {failed} of {requests} requests failed {period}: {_listed(paths)}"
-        judge.report(Code.pool_errors, pool, message, hint)
+        audit.report(Code.pool_errors, pool, message, hint)
     elif broken := [path for path in paths if path.broken]:
         message = f"pool {pool}: most requests for these paths failed {period}: {_listed(broken)}"
-        judge.report(Code.path_failing, pool, message, hint)
+        audit.report(Code.path_failing, pool, message, hint)
     median, p95, p99 = (_percentile(latencies, percent) for percent in (50, 95, 99))
     per_second = round(requests / WINDOW_SECONDS, 2)
     return PoolTraffic(pool, requests, per_second, failed, median, p95, p99, paths[:SHOWN_PATHS], hint)

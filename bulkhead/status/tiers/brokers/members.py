@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from bulkhead.cluster import rabbitmq
 from bulkhead.cluster.programs import Program
 from bulkhead.config.problem import listed
+from bulkhead.status.audit import UNKNOWN, Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.judge import UNKNOWN, Judge
 from bulkhead.status.tiers.brokers import facts as broker_facts
 
 UNIT = "rabbitmq-server.service"
@@ -33,21 +33,21 @@ class Broker:
         return self.state == RUNNING and not self.alarms
 
 
-def seen(judge: Judge) -> rabbitmq.BrokerCluster | None:
-    return broker_facts.seen_by_brokers(judge.nodes("brokers"))
+def seen(audit: Audit) -> rabbitmq.BrokerCluster | None:
+    return broker_facts.seen_by_brokers(audit.nodes("brokers"))
 
 
-def brokers(judge: Judge) -> tuple[Broker, ...]:
-    nodes = judge.nodes("brokers")
-    cluster = seen(judge)
+def brokers(audit: Audit) -> tuple[Broker, ...]:
+    nodes = audit.nodes("brokers")
+    cluster = seen(audit)
     rows = tuple(_broker(node, cluster) for node in nodes)
     if nodes:
-        members = {node.host for node in judge.members("brokers")}
-        _check_quorum(judge, tuple(row for row in rows if row.name in members) or rows, cluster)
+        members = {node.host for node in audit.members("brokers")}
+        _check_quorum(audit, tuple(row for row in rows if row.name in members) or rows, cluster)
         for node, row in zip(nodes, rows, strict=True):
-            _check_broker(judge, node, row)
+            _check_broker(audit, node, row)
         if cluster is not None:
-            _check_replicas(judge, rows, cluster)
+            _check_replicas(audit, rows, cluster)
     return rows
 
 
@@ -83,92 +83,92 @@ def _state(node: HostFacts, cluster: rabbitmq.BrokerCluster | None) -> str:
     return "drained" if self_report is not None and self_report.drained else RUNNING
 
 
-def _check_quorum(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.BrokerCluster | None) -> None:
+def _check_quorum(audit: Audit, rows: tuple[Broker, ...], cluster: rabbitmq.BrokerCluster | None) -> None:
     running = cluster.running if cluster else ()
-    if 2 * len(running) > len(rows) or judge.any_busy("brokers"):
+    if 2 * len(running) > len(rows) or audit.any_busy("brokers"):
         return
     stopped = [row for row in rows if row.state not in (RUNNING, "activating")]
     suspect = (stopped or rows)[0]
-    if cluster is None and all("members" in node.late for node in judge.nodes("brokers")):
+    if cluster is None and all("members" in node.late for node in audit.nodes("brokers")):
         return  # timeouts are separate findings
-    if cluster is None and _workers_consume(judge):
+    if cluster is None and _workers_consume(audit):
         message = "no broker responds to this check, but workers still receive jobs"
-        judge.report(
-            Code.all_brokers_unreachable, judge.environment, message, judge.on(suspect.name, "uptime")
+        audit.report(
+            Code.all_brokers_unreachable, audit.environment, message, audit.on(suspect.name, "uptime")
         )
         return
     count = f"{len(running)} of {len(rows)} running" if cluster else "none responds"
-    judge.report(
+    audit.report(
         Code.broker_no_quorum,
-        judge.environment,
+        audit.environment,
         f"the brokers have no quorum ({count}): jobs are neither accepted nor run",
-        judge.on(suspect.name, f"sudo systemctl status {UNIT}")
-        if judge.facts.nodes[suspect.name].unreachable is None
-        else judge.bring_back(suspect.name),
+        audit.on(suspect.name, f"sudo systemctl status {UNIT}")
+        if audit.facts.nodes[suspect.name].unreachable is None
+        else audit.bring_back(suspect.name),
     )
 
 
-def _workers_consume(judge: Judge) -> bool:
+def _workers_consume(audit: Audit) -> bool:
     """Whether a worker reports that a broker counts it as a consumer."""
     return any(
         text.startswith("consumes ")
-        for node in judge.reached("workers")
+        for node in audit.reached("workers")
         if node.release is not None
-        for text in node.release.said.values()
+        for text in node.release.status_texts.values()
     )
 
 
-def _check_broker(judge: Judge, node: HostFacts, row: Broker) -> None:
-    if judge.busy(node):
+def _check_broker(audit: Audit, node: HostFacts, row: Broker) -> None:
+    if audit.busy(node):
         return
     if row.state == "does not answer":
         message = (
             f"{row.name}: RabbitMQ is running but does not respond "
             f"({node.unknown.get('members', UNKNOWN)}). Check again; if this persists:"
         )
-        judge.silent(node, "members", message, judge.journal(row.name, UNIT), Code.broker_unresponsive)
+        audit.silent(node, "members", message, audit.journal(row.name, UNIT), Code.broker_unresponsive)
     elif row.state == "not in the cluster":
         message = f"{row.name}: the broker is running but partitioned from the others, so it refuses clients"
-        hint = judge.on(row.name, "sudo rabbitmqctl cluster_status")
-        judge.report(Code.broker_partitioned, row.name, message, hint)
+        hint = audit.on(row.name, "sudo rabbitmqctl cluster_status")
+        audit.report(Code.broker_partitioned, row.name, message, hint)
     elif row.state == "drained":
         message = f"{row.name} is drained and serves no clients: an interrupted operation left it drained"
-        judge.report(Code.broker_drained, row.name, message, judge.on(row.name, f"{MEMBER} revive"))
-    elif node.broker is None and row.state == RUNNING and _all_running(judge):
-        judge.report(
+        audit.report(Code.broker_drained, row.name, message, audit.on(row.name, f"{MEMBER} revive"))
+    elif node.broker is None and row.state == RUNNING and _all_running(audit):
+        audit.report(
             Code.broker_api_unresponsive,
             row.name,
             f"{row.name}: the broker's management API does not respond: "
             f"{node.unknown.get('members', UNKNOWN)}",
-            judge.journal(row.name, UNIT),
+            audit.journal(row.name, UNIT),
         )
     if row.state in ("unreachable", "inactive", "failed"):
         return  # the alarms that its peers report for it are stale
     for alarm in row.alarms:
         code, command = ALARMS[alarm]
         message = f"{row.name} is low on {alarm}, so all brokers block publishers: new jobs wait"
-        judge.report(code, row.name, message, judge.on(row.name, command))
+        audit.report(code, row.name, message, audit.on(row.name, command))
 
 
-def _all_running(judge: Judge) -> bool:
+def _all_running(audit: Audit) -> bool:
     """While a broker is down, the others' management APIs hang on it, so that broker is the finding."""
     return all(
         node.unreachable is None and node.services.get(UNIT, "active") == "active"
-        for node in judge.nodes("brokers")
+        for node in audit.nodes("brokers")
     )
 
 
-def _check_replicas(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.BrokerCluster) -> None:
+def _check_replicas(audit: Audit, rows: tuple[Broker, ...], cluster: rabbitmq.BrokerCluster) -> None:
     lost = [queue for queue in cluster.queues or () if not queue.has_majority]
     if lost:
         offline = sorted({name for queue in lost for name in queue.members if name not in queue.online})
-        judge.report(
+        audit.report(
             Code.queue_no_quorum,
             [queue.name for queue in lost],
             f"{_queues(lost)} no quorum, so publishing and delivery have stopped; down: {listed(offline)}",
-            judge.on(offline[0], f"sudo systemctl status {UNIT}")
-            if offline and offline[0] in judge.inventory.everyone
-            else judge.on(rows[0].name, "sudo rabbitmqctl cluster_status"),
+            audit.on(offline[0], f"sudo systemctl status {UNIT}")
+            if offline and offline[0] in audit.inventory.everyone
+            else audit.on(rows[0].name, "sudo rabbitmqctl cluster_status"),
         )
     names = {row.name for row in rows}  # membership.py reports the replicas on other hosts
     degraded = [queue for queue in cluster.queues or () if queue.has_majority and not queue.whole]
@@ -176,13 +176,13 @@ def _check_replicas(judge: Judge, rows: tuple[Broker, ...], cluster: rabbitmq.Br
     # A missing broker is the cause, and is reported already.
     if behind and all(row.is_healthy for row in rows):
         offline = sorted({name for queue in behind for name in queue.members if name not in queue.online})
-        judge.report(
+        audit.report(
             Code.queue_replica_down,
             [queue.name for queue in behind],
             f"{_queues(behind)} an offline replica on {listed(offline)}",
-            judge.on(
+            audit.on(
                 rows[0].name,
-                f"sudo rabbitmq-queues quorum_status --vhost {judge.application} {behind[0].name}",
+                f"sudo rabbitmq-queues quorum_status --vhost {audit.application} {behind[0].name}",
             ),
         )
 

@@ -8,8 +8,8 @@ from typing import Any
 from bulkhead.cluster import rabbitmq
 from bulkhead.config.problem import listed
 from bulkhead.node.brokers.messages import RECEIPTS_PREFIX
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import Judge
 from bulkhead.status.tiers.brokers import members
 from bulkhead.status.tiers.brokers.facts import queues_of
 from bulkhead.status.tiers.workers.consumers import RUNNING
@@ -87,46 +87,46 @@ def stuck(queue: rabbitmq.Queue, time_limit_seconds: int) -> Stuck | None:
     return None
 
 
-def queues(judge: Judge) -> tuple[Queue, ...]:
-    cluster = members.seen(judge)
-    described = queues_of(judge.inventory)
-    if not judge.nodes("brokers"):
+def queues(audit: Audit) -> tuple[Queue, ...]:
+    cluster = members.seen(audit)
+    described = queues_of(audit.inventory)
+    if not audit.nodes("brokers"):
         return ()
     if cluster is None or cluster.queues is None:
         return tuple(_unknown(name, "?") for name in described)
-    rows = [_described(judge, cluster.queue(name), name, raw) for name, raw in described.items()]
+    rows = [_described(audit, cluster.queue(name), name, raw) for name, raw in described.items()]
     letters = cluster.queue(rabbitmq.DEAD_LETTERS)
     if letters is not None:
-        rows.append(_dead_letters(judge, letters))
+        rows.append(_dead_letters(audit, letters))
     known = {*described, rabbitmq.DEAD_LETTERS}
     others = [_other(queue) for queue in cluster.queues if queue.name not in known and _is_shown(queue)]
-    _report_unlisted(judge, [row for row in others if row.why])
+    _report_unlisted(audit, [row for row in others if row.why])
     return (*rows, *others)
 
 
-def _described(judge: Judge, queue: rabbitmq.Queue | None, name: str, raw: Mapping[str, Any]) -> Queue:
+def _described(audit: Audit, queue: rabbitmq.Queue | None, name: str, raw: Mapping[str, Any]) -> Queue:
     if queue is None:
-        cluster = members.seen(judge)
+        cluster = members.seen(audit)
         if cluster is not None and cluster.partial:
             return _unknown(name, "no leader yet")  # the previous leader does not respond
-        if any(node.release and node.release.current for node in judge.reached("workers")):
+        if any(node.release and node.release.current for node in audit.reached("workers")):
             message = f"queue {name} does not exist: no worker has declared it yet"
-            judge.report(Code.queue_missing, name, message, _workers_hint(judge, name))
+            audit.report(Code.queue_missing, name, message, _workers_hint(audit, name))
         return _unknown(name, "not there")
     blockage = stuck(queue, int(raw.get("time_limit_seconds", 0)))
     if blockage is not None and blockage.cause != "no_majority":  # reported with the brokers
         no_consumer = blockage.cause == "no_consumer"
-        hint = _workers_hint(judge, name) if no_consumer else judge.command_line("workers.restart")
-        judge.report(STUCK_CODES[blockage.cause], name, f"queue {name} is stuck: {blockage.why}", hint)
+        hint = _workers_hint(audit, name) if no_consumer else audit.command_line("workers.restart")
+        audit.report(STUCK_CODES[blockage.cause], name, f"queue {name} is stuck: {blockage.why}", hint)
     return _row(queue, "queue", blockage.why if blockage else "")
 
 
-def _dead_letters(judge: Judge, queue: rabbitmq.Queue) -> Queue:
+def _dead_letters(audit: Audit, queue: rabbitmq.Queue) -> Queue:
     reason = ""
     if queue.messages:
         reason = f"{messages(queue.messages)} failed: interrupted, timed out or rejected"
         message = f"queue {queue.name}: {reason}"
-        judge.report(Code.queue_dead_letters, queue.name, message, judge.command_line("dead-letters"))
+        audit.report(Code.queue_dead_letters, queue.name, message, audit.command_line("dead-letters"))
     return _row(queue, "dead letters", reason)
 
 
@@ -148,7 +148,7 @@ def _other(queue: rabbitmq.Queue) -> Queue:
     return _row(queue, "other", f"no worker consumes its {messages(queue.ready)}" if unserved else "")
 
 
-def _report_unlisted(judge: Judge, rows: list[Queue]) -> None:
+def _report_unlisted(audit: Audit, rows: list[Queue]) -> None:
     hint = "bulkhead converge   # after you list it there: docs/application.md"
     if len(rows) > MAX_UNLISTED_FINDINGS:
         names = [row.name for row in sorted(rows, key=lambda row: -row.messages)]
@@ -156,11 +156,11 @@ def _report_unlisted(judge: Judge, rows: list[Queue]) -> None:
             f"queues {listed(names)} are stuck: no worker consumes their "
             f"{messages(sum(row.messages for row in rows))}: application.queues does not list them"
         )
-        judge.report(Code.queue_unlisted, names, message, hint)
+        audit.report(Code.queue_unlisted, names, message, hint)
         return
     for row in rows:
         message = f"queue {row.name} is stuck: {row.why}: application.queues does not list it"
-        judge.report(Code.queue_unlisted, row.name, message, hint)
+        audit.report(Code.queue_unlisted, row.name, message, hint)
 
 
 def abridged(rows: Sequence[Queue], most: int) -> list[Queue]:
@@ -178,22 +178,22 @@ def abridged(rows: Sequence[Queue], most: int) -> list[Queue]:
     return [*(row for row in rows if row.kind != "other"), *others[:most], total]
 
 
-def _workers_hint(judge: Judge, name: str) -> str:
-    reached = judge.reached("workers")
+def _workers_hint(audit: Audit, name: str) -> str:
+    reached = audit.reached("workers")
     if any("broker_login" in node.refused for node in reached):
-        return judge.converge("site")
+        return audit.converge("site")
     drained = [node.host for node in reached if node.release and node.release.drained]
     if drained:
-        return judge.command_line("undrain", drained[0])
+        return audit.command_line("undrain", drained[0])
     for node in reached:
         running = node.release.queues.get(name, {}) if node.release else {}
         if not running and node.release is not None:
-            return judge.command_line("undrain", node.host)
+            return audit.command_line("undrain", node.host)
         if RUNNING not in running.values():
-            return judge.journal(node.host, f"'{judge.application}-queue-{name}@*'")
+            return audit.journal(node.host, f"'{audit.application}-queue-{name}@*'")
     if reached:
-        return judge.journal(reached[0].host, f"'{judge.application}-queue-{name}@*'")
-    return judge.bring_back(judge.nodes("workers")[0].host) if judge.nodes("workers") else "bulkhead status"
+        return audit.journal(reached[0].host, f"'{audit.application}-queue-{name}@*'")
+    return audit.bring_back(audit.nodes("workers")[0].host) if audit.nodes("workers") else "bulkhead status"
 
 
 def _unknown(name: str, state: str) -> Queue:

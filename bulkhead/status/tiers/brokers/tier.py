@@ -4,9 +4,9 @@ from bulkhead.cluster import rabbitmq
 from bulkhead.config.logins import operator_logins
 from bulkhead.node.brokers import probe
 from bulkhead.node.brokers.login import broker_login
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import Judge
-from bulkhead.status.pools import IN_SERVICE, Pool, Seen, pool_of, states_of
+from bulkhead.status.pools import IN_SERVICE, BalancerStatistics, Pool, pool_of, states_of
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
 from bulkhead.status.tiers.brokers import members, queues, screen
 from bulkhead.status.tiers.brokers.facts import queues_of
@@ -17,16 +17,16 @@ BROKER_LOGIN = "rabbitmq_operator_password"
 BROKERS = "rabbitmq"  # HAProxy's backend for AMQP
 
 
-def _broker_pool(judge: Judge, by_balancer: Seen) -> Pool:
+def _broker_pool(audit: Audit, by_balancer: BalancerStatistics) -> Pool:
     """Adds a finding for each healthy broker that is not up. Stopped or drained brokers have their own."""
-    pool = pool_of(judge, "brokers", BROKERS, "brokers", by_balancer)
+    pool = pool_of(audit, "brokers", BROKERS, "brokers", by_balancer)
     for server in pool.servers:
-        node = judge.facts.nodes[server.name]
+        node = audit.facts.nodes[server.name]
         member = node.broker.member(server.name) if node.broker else None
         if not server.is_healthy and member is not None and member.running and not member.drained:
             lb = next(name for name, state in server.states.items() if state not in IN_SERVICE)
             message = f"{server.name} should be up in pool {pool.name}: {states_of(server)}"
-            judge.report(Code.broker_misrouted, server.name, message, judge.journal(lb, "haproxy"))
+            audit.report(Code.broker_misrouted, server.name, message, audit.journal(lb, "haproxy"))
     return pool
 
 
@@ -54,8 +54,8 @@ def _parse(response: Response) -> Fields:
     }
 
 
-def _check(judge: Judge) -> Fields:
-    return {"brokers": members.brokers(judge), "queues": queues.queues(judge)}
+def _check(audit: Audit) -> Fields:
+    return {"brokers": members.brokers(audit), "queues": queues.queues(audit)}
 
 
 STATUS = TierStatus(

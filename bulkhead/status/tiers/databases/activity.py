@@ -5,9 +5,9 @@ from typing import Any
 
 from bulkhead.config.problem import listed
 from bulkhead.errors import escaped
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Activity, Blocker, PendingCleanup
-from bulkhead.status.judge import Judge
 from bulkhead.status.tier import Fields
 from bulkhead.terminal.text import plural
 
@@ -23,18 +23,18 @@ def parse(report: Mapping[str, Any] | None) -> Activity | None:
     )
 
 
-def check(judge: Judge) -> Fields:
-    for node in judge.nodes("databases"):
+def check(audit: Audit) -> Fields:
+    for node in audit.nodes("databases"):
         if node.activity:
             for blocker in node.activity.blockers:
-                _report_blocker(judge, node.host, blocker)
+                _report_blocker(audit, node.host, blocker)
             if node.activity.pending:
-                _report_pending(judge, node.activity.pending)
+                _report_pending(audit, node.activity.pending)
             return {"blockers": node.activity.blockers, "pending_cleanup": node.activity.pending}
     return {}
 
 
-def _report_blocker(judge: Judge, host: str, blocker: Blocker) -> None:
+def _report_blocker(audit: Audit, host: str, blocker: Blocker) -> None:
     owner = ", ".join(filter(None, [blocker.user, blocker.program]))
     tables = f" on {listed(blocker.tables)}" if blocker.tables else ""
     state = f"runs {blocker.command or 'a statement'}" if blocker.state == "active" else "is idle"
@@ -43,16 +43,16 @@ def _report_blocker(judge: Judge, host: str, blocker: Blocker) -> None:
         f"It {state} in a transaction that started {blocker.seconds} s ago. To cancel it and roll it back:"
     )
     # pg_cancel_backend() has no effect on an idle session.
-    hint = judge.on(host, f"\"sudo -u postgres psql -c 'SELECT pg_terminate_backend({blocker.pid:d})'\"")
-    judge.report(Code.database_session_blocking, host, escaped(message), hint)
+    hint = audit.on(host, f"\"sudo -u postgres psql -c 'SELECT pg_terminate_backend({blocker.pid:d})'\"")
+    audit.report(Code.database_session_blocking, host, escaped(message), hint)
 
 
-def _report_pending(judge: Judge, pending: Sequence[PendingCleanup]) -> None:
+def _report_pending(audit: Audit, pending: Sequence[PendingCleanup]) -> None:
     items = "; ".join(item.description for item in pending[:SHOWN])
     more = f"; and {len(pending) - SHOWN} more" if len(pending) > SHOWN else ""
     message = (
         f"clean-up is pending in the database: {items}{more}. A later deploy finishes it. "
         "To drop now what the live release does not need:"
     )
-    hint = judge.command_line("db.cleanup")
-    judge.report(Code.database_cleanup_pending, judge.application, escaped(message), hint)
+    hint = audit.command_line("db.cleanup")
+    audit.report(Code.database_cleanup_pending, audit.application, escaped(message), hint)

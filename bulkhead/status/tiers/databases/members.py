@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 from bulkhead.cluster import patroni
 from bulkhead.status import operations
+from bulkhead.status.audit import UNKNOWN, Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.judge import UNKNOWN, Judge
 from bulkhead.status.units import byte_count
 
 # With a larger lag, a standby delays a failover.
@@ -34,95 +34,95 @@ class Database:
     watchdog_armed: bool | None = None  # on the primary. None: unknown
 
 
-def writable(judge: Judge) -> list[str]:
+def writable(audit: Audit) -> list[str]:
     """The members that report themselves writable."""
-    return [node.host for node in judge.nodes("databases") if node.patroni and node.patroni.writable]
+    return [node.host for node in audit.nodes("databases") if node.patroni and node.patroni.writable]
 
 
-def leader_of(judge: Judge) -> str | None:
-    primaries = writable(judge)
+def leader_of(audit: Audit) -> str | None:
+    primaries = writable(audit)
     return primaries[0] if len(primaries) == 1 else None
 
 
-def streams(judge: Judge, host: str) -> bool:
+def streams(audit: Audit, host: str) -> bool:
     """Whether this host's standby streams from the primary."""
-    cluster = _cluster(judge.nodes("databases"))
+    cluster = _cluster(audit.nodes("databases"))
     return cluster is not None and any(
         replica.name == host and replica.healthy for replica in cluster.replicas
     )
 
 
-def database(judge: Judge) -> Database | None:
-    nodes = judge.nodes("databases")
+def database(audit: Audit) -> Database | None:
+    nodes = audit.nodes("databases")
     if not nodes:
         return None
-    rows, nodes = nodes, [node for node in judge.members("databases") if not node.fenced] or nodes
-    primaries = writable(judge)
-    late = not primaries and _primary_may_be_late(judge, nodes)
+    rows, nodes = nodes, [node for node in audit.members("databases") if not node.fenced] or nodes
+    primaries = writable(audit)
+    late = not primaries and _primary_may_be_late(audit, nodes)
     if len(primaries) > 1:
         message = f"split-brain: PostgreSQL has {len(primaries)} primaries: {' and '.join(primaries)}"
-        judge.report(Code.postgres_split_brain, primaries, message, judge.patronictl(primaries[0]))
+        audit.report(Code.postgres_split_brain, primaries, message, audit.patronictl(primaries[0]))
     elif not primaries and not late:
-        _report_no_primary(judge, nodes)
+        _report_no_primary(audit, nodes)
     cluster = _cluster(nodes)
     members = {member.name: member for member in cluster.members} if cluster else {}
-    primary = members.get(leader_of(judge) or "")
+    primary = members.get(leader_of(audit) or "")
     if cluster is not None:
-        _check_members(judge, nodes, members, primary)
-        _check_cluster(judge, cluster, primary, nodes)
+        _check_members(audit, nodes, members, primary)
+        _check_cluster(audit, cluster, primary, nodes)
     else:
         for node in nodes:
             if late and "patroni" in node.late:
-                judge.silent(node, "patroni", "", judge.journal(node.host, "patroni"))
-    _check_etcd(judge, nodes)
+                audit.silent(node, "patroni", "", audit.journal(node.host, "patroni"))
+    _check_etcd(audit, nodes)
     return Database(
-        leader=leader_of(judge),
+        leader=leader_of(audit),
         paused=cluster is not None and cluster.paused,
         members=tuple(_member(node, members.get(node.host), primary) for node in rows),
         late=late,
         watchdog_armed=next(
-            (node.patroni.watchdog_armed for node in nodes if node.patroni and node.host == leader_of(judge)),
+            (node.patroni.watchdog_armed for node in nodes if node.patroni and node.host == leader_of(audit)),
             None,
         ),
     )
 
 
-def _primary_may_be_late(judge: Judge, nodes: list[HostFacts]) -> bool:
+def _primary_may_be_late(audit: Audit, nodes: list[HostFacts]) -> bool:
     """Whether a host timed out, or the Patroni that the others report as primary did. Without etcd's quorum
     Patroni hangs, which does not indicate load."""
     late = {node.host for node in nodes if "patroni" in node.late}
     views = [node.patroni.cluster for node in nodes if node.patroni]
-    named = {member.name for view in views for member in view.members if member.leads} if views else late
+    named = {member.name for view in views for member in view.members if member.is_primary} if views else late
     may_have_quorum = len(_etcd_members(nodes)) + sum("etcd" in node.late for node in nodes) > len(nodes) // 2
-    return judge.any_busy("databases") or (may_have_quorum and bool(late & named))
+    return audit.any_busy("databases") or (may_have_quorum and bool(late & named))
 
 
-def _awaits_promotion(judge: Judge) -> bool:
+def _awaits_promotion(audit: Audit) -> bool:
     """Whether all members but one are fenced, and its Patroni is stopped."""
-    nodes = judge.nodes("databases")
+    nodes = audit.nodes("databases")
     left = [node for node in nodes if not node.fenced]
     return len(left) == 1 < len(nodes) and _stopped(left[0], "patroni.service")
 
 
-def is_held(judge: Judge) -> bool:
+def is_held(audit: Audit) -> bool:
     """Whether an operation keeps Patroni stopped, so that nobody should start it manually."""
-    return bool(operations.restore_command(judge)) or _awaits_promotion(judge)
+    return bool(operations.restore_command(audit)) or _awaits_promotion(audit)
 
 
-def _report_no_primary(judge: Judge, nodes: list[HostFacts]) -> None:
+def _report_no_primary(audit: Audit, nodes: list[HostFacts]) -> None:
     views = [node for node in nodes if node.patroni is not None]
-    if hint := operations.restore_command(judge):
+    if hint := operations.restore_command(audit):
         message = "PostgreSQL has no primary: a restore has stopped it"
-        judge.report(Code.postgres_no_primary_restore, judge.environment, message, hint)
+        audit.report(Code.postgres_no_primary_restore, audit.environment, message, hint)
         return
-    if _awaits_promotion(judge):
+    if _awaits_promotion(audit):
         message = "PostgreSQL has no primary"
         hint = f"bulkhead db.promote {nodes[0].host}"
-        judge.report(Code.postgres_no_primary_promotion, judge.environment, message, hint)
+        audit.report(Code.postgres_no_primary_promotion, audit.environment, message, hint)
         return
     if all(node.has_data is False for node in nodes):
         message = "no database host has data. To restore the backups:"
-        judge.report(Code.postgres_no_data, judge.environment, message, "bulkhead recover")
+        audit.report(Code.postgres_no_data, audit.environment, message, "bulkhead recover")
         return
     # Without etcd, Patroni may not respond at all.
     survivors = views or [node for node in nodes if node.unreachable is None and node.has_data]
@@ -130,11 +130,11 @@ def _report_no_primary(judge: Judge, nodes: list[HostFacts]) -> None:
         # Without etcd, Patroni's list of members is outdated: it may still name a dead primary.
         down = next(node for node in nodes if node not in _etcd_members(nodes))
         message = "PostgreSQL has no primary: etcd has no quorum, so no standby can take over"
-        judge.report(Code.postgres_no_primary_etcd, judge.environment, message, judge.bring_back(down.host))
+        audit.report(Code.postgres_no_primary_etcd, audit.environment, message, audit.bring_back(down.host))
         if len(survivors) == 1:
             message = f"Or, if the others are permanently lost, promote {survivors[0].host}:"
             hint = f"bulkhead db.promote {survivors[0].host}"
-            judge.report(Code.postgres_promotion_possible, survivors[0].host, message, hint)
+            audit.report(Code.postgres_promotion_possible, survivors[0].host, message, hint)
         return
     unresponsive = {node.host for node in nodes if node.patroni is None}
     named = {
@@ -142,42 +142,42 @@ def _report_no_primary(judge: Judge, nodes: list[HostFacts]) -> None:
         for node in views
         if node.patroni
         for member in node.patroni.cluster.members
-        if member.leads and member.running
+        if member.is_primary and member.running
     }
     if named and named <= unresponsive:
         # The other members still see it: it is the primary, and only this machine cannot reach it.
-        judge.report(
+        audit.report(
             Code.postgres_primary_unreachable,
             sorted(named),
             f"the primary {', '.join(sorted(named))} responds to the other members but not to this machine",
-            judge.patronictl(views[0].host),
+            audit.patronictl(views[0].host),
         )
         return
     if not views:
         message = "no PostgreSQL member responds, so the database may not be accepting writes"
-        judge.report(Code.postgres_unreachable, judge.environment, message, judge.patronictl(nodes[0].host))
+        audit.report(Code.postgres_unreachable, audit.environment, message, audit.patronictl(nodes[0].host))
         return
-    _report_no_failover(judge, views)
+    _report_no_failover(audit, views)
 
 
-def _report_no_failover(judge: Judge, views: list[HostFacts]) -> None:
+def _report_no_failover(audit: Audit, views: list[HostFacts]) -> None:
     """Reports why no standby has taken over, according to the members that respond."""
     summary = "PostgreSQL has no primary"
     reports = [node.patroni for node in views if node.patroni]
     cluster = reports[0].cluster
     quorum = next((report.watch.quorum for report in reports if report.watch.quorum), None)
     running = {member.name: member.lag_bytes or 0 for member in cluster.members if member.running}
-    journal = judge.journal(views[0].host, "patroni")
+    journal = audit.journal(views[0].host, "patroni")
     if cluster.paused:
         message = f"{summary}, and Patroni is paused"
-        hint = judge.patronictl(views[0].host, "resume --wait")
-        judge.report(Code.postgres_no_primary_paused, judge.environment, message, hint)
+        hint = audit.patronictl(views[0].host, "resume --wait")
+        audit.report(Code.postgres_no_primary_paused, audit.environment, message, hint)
     elif quorum is None:
         message = f"{summary}: the database accepts no writes"
-        judge.report(Code.postgres_no_primary, judge.environment, message, journal)
+        audit.report(Code.postgres_no_primary, audit.environment, message, journal)
     elif quorum.can_elect(running):
         message = f"{summary}: failover takes up to 35 s. Check again; if this persists:"
-        judge.report(Code.postgres_no_primary_election, judge.environment, message, journal)
+        audit.report(Code.postgres_no_primary_election, audit.environment, message, journal)
     else:
         missing = [name for name in (quorum.leader, *quorum.standbys) if name not in running]
         if quorum.standbys:
@@ -185,15 +185,15 @@ def _report_no_failover(judge: Judge, views: list[HostFacts]) -> None:
         else:
             reason = f"{quorum.leader} ran without a standby, and only it has the last commits"
         message = f"{summary}: {reason}. To avoid data loss, bring {missing[0]} back:"
-        hint = judge.bring_back(missing[0])
-        judge.report(Code.postgres_no_primary_unsynced, judge.environment, message, hint)
-        if candidates := sorted(running.keys() & judge.inventory.everyone.keys()):
+        hint = audit.bring_back(missing[0])
+        audit.report(Code.postgres_no_primary_unsynced, audit.environment, message, hint)
+        if candidates := sorted(running.keys() & audit.inventory.everyone.keys()):
             best = min(candidates, key=running.__getitem__)
-            judge.report(
+            audit.report(
                 Code.postgres_failover_possible,
                 best,
                 f"Or force a failover to {best}, permanently losing the last commits of {quorum.leader}:",
-                judge.patronictl(best, f"failover --candidate {best} --force"),
+                audit.patronictl(best, f"failover --candidate {best} --force"),
             )
 
 
@@ -239,7 +239,7 @@ def _member(
 
 
 def _check_members(
-    judge: Judge,
+    audit: Audit,
     nodes: list[HostFacts],
     members: dict[str, patroni.PatroniMember],
     primary: patroni.PatroniMember | None,
@@ -251,24 +251,24 @@ def _check_members(
         if node.unreachable is not None or _stopped(node, "patroni.service"):
             continue
         member = members.get(node.host)
-        hint = judge.journal(node.host, "patroni")
+        hint = audit.journal(node.host, "patroni")
         if node.patroni is None:
             message = f"{node.host}: Patroni does not respond: {node.unknown.get('patroni', UNKNOWN)}"
-            judge.silent(node, "patroni", message, hint, Code.patroni_unresponsive)
+            audit.silent(node, "patroni", message, hint, Code.patroni_unresponsive)
         elif member is None:
             message = f"{node.host} is not a member of the PostgreSQL cluster"
-            judge.report(Code.patroni_unregistered, node.host, message, hint)
+            audit.report(Code.patroni_unregistered, node.host, message, hint)
         elif member.state == patroni.CLONING:
             message = f"{node.host} is being cloned{_progress(clones.get(node.host))}"
-            judge.report(Code.replication_cloning, node.host, message, "bulkhead status   # until it streams")
+            audit.report(Code.replication_cloning, node.host, message, "bulkhead status   # until it streams")
         elif primary is None and member.running:
             continue  # nothing to stream from: the missing primary is the finding
         elif not member.healthy:
-            code, message, hint = _not_streaming(judge, member, node.patroni.watch, primary)
-            judge.report(code, node.host, message, hint)
+            code, message, hint = _not_streaming(audit, member, node.patroni.watch, primary)
+            audit.report(code, node.host, message, hint)
         elif _is_lagging(member):
             message = f"{node.host} is {byte_count(member.lag_bytes)} behind the primary"
-            judge.report(Code.replication_lag, node.host, message, hint)
+            audit.report(Code.replication_lag, node.host, message, hint)
 
 
 def _progress(size: tuple[int, int | None] | None) -> str:
@@ -279,7 +279,7 @@ def _progress(size: tuple[int, int | None] | None) -> str:
 
 
 def _not_streaming(
-    judge: Judge, member: patroni.PatroniMember, watch: patroni.Watch, primary: patroni.PatroniMember | None
+    audit: Audit, member: patroni.PatroniMember, watch: patroni.Watch, primary: patroni.PatroniMember | None
 ) -> tuple[Code, str, str]:
     """The finding's code, message and hint."""
     name, source = member.name, primary.name if primary else "a primary"
@@ -288,13 +288,13 @@ def _not_streaming(
         return (
             Code.replication_diverged,
             f"{name} has rows that {source} lacks, so it cannot rejoin. To discard them and re-clone it:",
-            judge.patronictl(name, f"reinit {judge.inventory.environment_name} {name} --force --wait"),
+            audit.patronictl(name, f"reinit {audit.inventory.environment_name} {name} --force --wait"),
         )
     if watch.not_cloned == "paused":
         message = (
             f"{name} needs WAL that {source} has removed, but Patroni is paused and will not re-clone it"
         )
-        return Code.replication_wal_removed, message, judge.patronictl(name, "resume --wait")
+        return Code.replication_wal_removed, message, audit.patronictl(name, "resume --wait")
     if "has already been removed" in watch.error:
         when = "after another member" if watch.not_cloned else "now"
         message = f"{name} needs WAL that {source} has removed: Patroni re-clones it {when}"
@@ -302,14 +302,14 @@ def _not_streaming(
     message += f": {watch.error}" if watch.error else ""
     if "password authentication failed" in watch.error:
         # The primary stores the password, so the playbook must run on all members.
-        return Code.replication_login_refused, message, judge.converge("databases")
+        return Code.replication_login_refused, message, audit.converge("databases")
     if "No space left on device" in watch.error:
-        return Code.replication_disk_full, message, judge.on(name, "df -h /var/lib/postgresql")
-    return Code.replication_stopped, message, judge.journal(name, "patroni")
+        return Code.replication_disk_full, message, audit.on(name, "df -h /var/lib/postgresql")
+    return Code.replication_stopped, message, audit.journal(name, "patroni")
 
 
 def _check_cluster(
-    judge: Judge,
+    audit: Audit,
     cluster: patroni.PostgresCluster,
     primary: patroni.PatroniMember | None,
     nodes: list[HostFacts],
@@ -318,25 +318,25 @@ def _check_cluster(
     synchronous = [member for member in cluster.replicas if member.synchronous and member.running]
     if primary is not None and cluster.replicas and not synchronous:
         message = "no standby is synchronous: new commits are on one host only"
-        judge.report(Code.postgres_no_sync_standby, judge.environment, message, judge.patronictl(host))
+        audit.report(Code.postgres_no_sync_standby, audit.environment, message, audit.patronictl(host))
     if cluster.paused:
         message = "Patroni is paused: there is no automatic failover"
-        judge.report(Code.patroni_paused, judge.environment, message, judge.patronictl(host, "resume --wait"))
+        audit.report(Code.patroni_paused, audit.environment, message, audit.patronictl(host, "resume --wait"))
     restarts = [member.name for member in cluster.members if member.pending_restart]
     if restarts:
         message = f"PostgreSQL needs a restart to apply its settings on {', '.join(restarts)}"
-        judge.report(Code.postgres_restart_pending, restarts, message, judge.patronictl(host))
+        audit.report(Code.postgres_restart_pending, restarts, message, audit.patronictl(host))
     importing = next(
         (node.patroni.watch.importing for node in nodes if node.patroni and node.patroni.writable), ""
     )
     if importing == "copied":
         message = "an import awaits cutover: the source database still serves traffic and retains WAL"
         hint = "bulkhead db.import   # shows the next step"
-        judge.report(Code.postgres_import_unfinished, judge.environment, message, hint)
+        audit.report(Code.postgres_import_unfinished, audit.environment, message, hint)
     elif importing:
         message = "an import has been cut over, but not finished"
         hint = "bulkhead db.import --finish"
-        judge.report(Code.postgres_import_cleanup_due, judge.environment, message, hint)
+        audit.report(Code.postgres_import_cleanup_due, audit.environment, message, hint)
 
 
 def _etcd_members(nodes: list[HostFacts]) -> list[HostFacts]:
@@ -347,17 +347,17 @@ def _has_quorum(nodes: list[HostFacts]) -> bool:
     return len(_etcd_members(nodes)) > len(nodes) // 2
 
 
-def _check_etcd(judge: Judge, nodes: list[HostFacts]) -> None:
+def _check_etcd(audit: Audit, nodes: list[HostFacts]) -> None:
     healthy = _etcd_members(nodes)
     for node in nodes:
         if node.unreachable is None and node not in healthy and not _stopped(node, "etcd.service"):
             message = f"{node.host}: etcd is unhealthy: {_etcd_state(node)}"
-            judge.silent(node, "etcd", message, judge.journal(node.host, "etcd"), Code.etcd_unhealthy)
+            audit.silent(node, "etcd", message, audit.journal(node.host, "etcd"), Code.etcd_unhealthy)
     needed = len(nodes) // 2 + 1
-    if len(healthy) < needed and not judge.any_busy("databases") and not _may_be_healthy(nodes, needed):
-        judge.report(
+    if len(healthy) < needed and not audit.any_busy("databases") and not _may_be_healthy(nodes, needed):
+        audit.report(
             Code.etcd_no_quorum,
-            judge.environment,
+            audit.environment,
             f"etcd has no quorum ({len(healthy)} of {len(nodes)} members are healthy, {needed} are needed): "
             "PostgreSQL cannot fail over",
             "bring the database hosts back first",
@@ -377,7 +377,7 @@ def _stopped(node: HostFacts, service: str) -> bool:
 
 
 def _is_lagging(member: patroni.PatroniMember) -> bool:
-    return not member.leads and member.lag_bytes is not None and member.lag_bytes > LAG_LIMIT_BYTES
+    return not member.is_primary and member.lag_bytes is not None and member.lag_bytes > LAG_LIMIT_BYTES
 
 
 def _etcd_state(node: HostFacts) -> str:
@@ -385,4 +385,4 @@ def _etcd_state(node: HostFacts) -> str:
         return UNKNOWN if node.unreachable else node.unknown.get("etcd", UNKNOWN)
     if not node.etcd.healthy:
         return node.etcd.reason or "unhealthy"
-    return "leader" if node.etcd.leads else "member"
+    return "leader" if node.etcd.is_leader else "member"

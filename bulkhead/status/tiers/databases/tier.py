@@ -11,10 +11,10 @@ from bulkhead.node.databases import probe
 from bulkhead.node.databases.activity import activity as read_activity
 from bulkhead.node.databases.login import database_login
 from bulkhead.status import volume_backups
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import Etcd, EtcdMember, Operations, parse_etcd_members
-from bulkhead.status.judge import Judge
-from bulkhead.status.pools import Pool, Seen, in_roles, misplaced, pool_of
+from bulkhead.status.pools import BalancerStatistics, Pool, in_roles, misplaced, pool_of
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
 from bulkhead.status.tiers.databases import activity, backups, members, screen
 from bulkhead.status.tiers.databases.members import PGBOUNCER, leader_of, streams
@@ -24,7 +24,7 @@ def _etcd(report: Mapping[str, Any], members: tuple[EtcdMember, ...] | None) -> 
     health = report["health"]
     return Etcd(
         healthy=str(health.get("health")).lower() == "true",
-        leads=bool(report["leads"]),
+        is_leader=bool(report["leads"]),
         reason=str(health.get("reason", "")),
         members=members,
     )
@@ -52,24 +52,24 @@ def _operations(report: Mapping[str, Any], suffix: str = "") -> Operations:
     )
 
 
-def _postgres_pool(judge: Judge, by_balancer: Seen, role: str) -> Pool:
+def _postgres_pool(audit: Audit, by_balancer: BalancerStatistics, role: str) -> Pool:
     """Members in the other role are down in this pool, which is correct: they are shown as standby."""
-    primary = leader_of(judge)
-    streaming = {host.name for host in judge.inventory.hosts("databases") if streams(judge, host.name)}
+    primary = leader_of(audit)
+    streaming = {host.name for host in audit.inventory.hosts("databases") if streams(audit, host.name)}
     expected = ({primary} if primary else set()) if role == "primary" else streaming
     pool = in_roles(
-        pool_of(judge, f"postgres {role}", f"postgres_{role}", "databases", by_balancer), expected
+        pool_of(audit, f"postgres {role}", f"postgres_{role}", "databases", by_balancer), expected
     )
     for server in pool.servers:
         # A member without a known role, or that does not stream, is already reported.
         if (
             not server.is_healthy
             and primary is not None
-            and judge.facts.nodes[server.name].patroni is not None
+            and audit.facts.nodes[server.name].patroni is not None
             and (server.name == primary or server.name in streaming or role == "primary")
         ):
             code = Code.postgres_primary_misrouted if role == "primary" else Code.postgres_replica_misrouted
-            judge.report(code, server.name, misplaced(pool, server, expected), judge.patronictl(server.name))
+            audit.report(code, server.name, misplaced(pool, server, expected), audit.patronictl(server.name))
     return pool
 
 
@@ -95,13 +95,13 @@ def _parse(response: Response) -> Fields:
     }
 
 
-def _check(judge: Judge) -> Fields:
-    _check_collations(judge)
+def _check(audit: Audit) -> Fields:
+    _check_collations(audit)
     return {
-        "database": members.database(judge),
-        "backups": backups.view(judge),
-        "volume_backups": volume_backups.view(judge),
-        **activity.check(judge),
+        "database": members.database(audit),
+        "backups": backups.view(audit),
+        "volume_backups": volume_backups.view(audit),
+        **activity.check(audit),
     }
 
 
@@ -117,19 +117,19 @@ STATUS = TierStatus(
 )
 
 
-def _check_collations(judge: Judge) -> None:
-    application = judge.inventory.application
+def _check_collations(audit: Audit) -> None:
+    application = audit.inventory.application
     name, described = application.get("name", ""), application.get("collation")
-    for node in judge.reached("databases"):
+    for node in audit.reached("databases"):
         if not (node.patroni and node.patroni.writable):
             continue
         watch = node.patroni.watch
         if name in watch.stale_collations:
             message = f"the collation version of the database {name} has changed: its indexes can miss rows"
             hint = "rebuild the indexes (docs/databases.md#sort-order)"
-            judge.report(Code.postgres_collation_outdated, node.host, message, hint)
+            audit.report(Code.postgres_collation_outdated, node.host, message, hint)
         actual = watch.collations.get(name)
         if described and actual and described.lower() != actual.lower():
             message = f"the database {name} has the collation {actual}, but the description has {described}"
             hint = f"set `collation: {actual}`, or reload the data (docs/databases.md#sort-order)"
-            judge.report(Code.postgres_collation_differs, node.host, message, hint)
+            audit.report(Code.postgres_collation_differs, node.host, message, hint)

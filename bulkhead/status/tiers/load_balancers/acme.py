@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from bulkhead.config.problem import listed
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.judge import Judge
 from bulkhead.status.units import duration
 
 # As in the alert AcmeRenewalFailing. A shorter failure may be the CA's maintenance.
@@ -41,12 +41,12 @@ class PublicCertificate:
         return Code.acme_renewal_delayed if self.error else None
 
 
-def public_certificates(judge: Judge) -> tuple[PublicCertificate, ...]:
+def public_certificates(audit: Audit) -> tuple[PublicCertificate, ...]:
     """Adds one finding for all hosts on which a name has the same problem."""
     now = time.time()
     rows = [
         PublicCertificate(node.host, name, **state)
-        for node in judge.nodes("load_balancers")
+        for node in audit.nodes("load_balancers")
         for name, state in node.acme.items()
     ]
     groups: dict[tuple[Code, str, str], list[PublicCertificate]] = defaultdict(list)
@@ -54,15 +54,15 @@ def public_certificates(judge: Judge) -> tuple[PublicCertificate, ...]:
         if code := row.code(now):
             groups[code, row.name, row.cause].append(row)
     for (code, _, _), group in groups.items():
-        judge.report(code, [row.host for row in group], _message(code, group, now), _hint(judge, group[0]))
-    if hosts := [node.host for node in judge.reached("load_balancers") if _has_not_run(judge, node)]:
+        audit.report(code, [row.host for row in group], _message(code, group, now), _hint(audit, group[0]))
+    if hosts := [node.host for node in audit.reached("load_balancers") if _has_not_run(audit, node)]:
         message = f"ACME is enabled, but has not run on {listed(hosts)}"
-        judge.report(Code.acme_certificate_missing, hosts, message, judge.converge("load_balancers"))
+        audit.report(Code.acme_certificate_missing, hosts, message, audit.converge("load_balancers"))
     return tuple(rows)
 
 
-def _has_not_run(judge: Judge, node: HostFacts) -> bool:
-    variables = judge.inventory.host(node.host).variables
+def _has_not_run(audit: Audit, node: HostFacts) -> bool:
+    variables = audit.inventory.host(node.host).variables
     is_enabled = (
         variables.get("acme_enabled") is True and variables.get("accepts_public_traffic", True) is True
     )
@@ -88,13 +88,13 @@ def _message(code: Code, group: Sequence[PublicCertificate], now: float) -> str:
     return f"{message} (next attempt in {duration(wait)})" if is_waiting else message
 
 
-def _hint(judge: Judge, row: PublicCertificate) -> str:
-    converge = judge.converge("load_balancers")
-    addresses = listed(judge.inventory.public_addresses)
+def _hint(audit: Audit, row: PublicCertificate) -> str:
+    converge = audit.converge("load_balancers")
+    addresses = listed(audit.inventory.public_addresses)
     hints = {
         "dns": f"point {row.name} to {addresses}, then wait 15 min or run: {converge}",
         "address": f"remove that address from the DNS records of {row.name}, or bring its host back",
         "untrusted": f"switch from the staging CA, or set acme_ca_certificate, then run: {converge}",
         "timer": converge,
     }
-    return hints.get(row.cause, judge.journal(row.host, "bulkhead-acme"))
+    return hints.get(row.cause, audit.journal(row.host, "bulkhead-acme"))

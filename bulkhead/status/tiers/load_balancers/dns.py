@@ -7,9 +7,9 @@ from bulkhead.config.inventory import Inventory
 from bulkhead.config.problem import listed
 from bulkhead.config.tiers import DNS_UNIT
 from bulkhead.node.load_balancers.dns_lookup import may_resolve_to
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts
-from bulkhead.status.judge import Judge
 
 LOOKUP_SECONDS = 1.0
 
@@ -33,18 +33,18 @@ def still_published(
     return frozenset(host for host, result in lookups.items() if result is not False)
 
 
-def check(judge: Judge) -> None:
-    for own in judge.inventory.own_addresses:
-        if own.name in judge.facts.in_dns:
+def check(audit: Audit) -> None:
+    for own in audit.inventory.own_addresses:
+        if own.name in audit.facts.in_dns:
             message = f"{own.name} does not serve, and DNS still sends clients to it"
             hint = f"remove {own.address} from DNS, or let the cluster do that (docs/dns.md)"
-            if own.name in judge.inventory.dns_failover_hosts:
-                hint = f"{judge.journal('load_balancers', DNS_UNIT)}   # if this lasts over a minute"
-            judge.report(Code.dead_host_in_dns, own.name, message, hint)
+            if own.name in audit.inventory.dns_failover_hosts:
+                hint = f"{audit.journal('load_balancers', DNS_UNIT)}   # if this lasts over a minute"
+            audit.report(Code.dead_host_in_dns, own.name, message, hint)
     hosts_by_error: dict[str, list[str]] = {}
-    for node in judge.reached("load_balancers"):
+    for node in audit.reached("load_balancers"):
         if error := node.dns_failover.get("error"):
             hosts_by_error.setdefault(error, []).append(node.host)
     for error, hosts in hosts_by_error.items():
         message = f"DNS failover does not work on {listed(hosts)}: {error}"
-        judge.report(Code.dns_failover_failing, hosts, message, judge.journal(hosts[0], DNS_UNIT))
+        audit.report(Code.dns_failover_failing, hosts, message, audit.journal(hosts[0], DNS_UNIT))

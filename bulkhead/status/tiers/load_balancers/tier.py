@@ -6,15 +6,15 @@ from typing import Any
 from bulkhead.cluster import haproxy
 from bulkhead.config.tiers import DNS_UNIT, VIP_UNITS
 from bulkhead.node.load_balancers import probe
-from bulkhead.node.load_balancers.cloud_addresses import Seen
-from bulkhead.status.judge import Judge
+from bulkhead.node.load_balancers.cloud_addresses import AddressState
+from bulkhead.status.audit import Audit
 from bulkhead.status.tier import Fields, Request, Response, TierStatus
 from bulkhead.status.tiers.load_balancers import addresses, cloud, dns, screen
 
 
-def cloud_of(data: Mapping[str, Mapping[str, Any]]) -> Mapping[str, Seen]:
+def cloud_of(data: Mapping[str, Mapping[str, Any]]) -> Mapping[str, AddressState]:
     """Where the cloud routes each address, by its name."""
-    return {name: Seen(**route) for name, route in data.items()}
+    return {name: AddressState(**route) for name, route in data.items()}
 
 
 def _statistics(output: Mapping[str, str]) -> haproxy.Statistics:
@@ -58,12 +58,12 @@ def _parse(response: Response) -> Fields:
     }
 
 
-def _check(judge: Judge) -> Fields:
-    dns.check(judge)
+def _check(audit: Audit) -> Fields:
+    dns.check(audit)
     return {
-        "addresses": addresses.addresses(judge),
-        "load_balancers": addresses.load_balancers(judge),
-        "targets": cloud.targets(judge),
+        "addresses": addresses.addresses(audit),
+        "load_balancers": addresses.load_balancers(audit),
+        "targets": cloud.targets(audit),
     }
 
 

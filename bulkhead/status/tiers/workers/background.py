@@ -7,9 +7,9 @@ from typing import Any
 
 from bulkhead.config.description.background import services_of
 from bulkhead.node.application.process import RUNS
+from bulkhead.status.audit import UNKNOWN, Audit
 from bulkhead.status.codes import Code
 from bulkhead.status.host_facts import HostFacts, Release
-from bulkhead.status.judge import UNKNOWN, Judge
 from bulkhead.status.tiers.workers.consumers import RUNNING
 
 ABSENT = "absent"  # the service has not been converged to the host
@@ -30,37 +30,39 @@ class Timer:
     is_healthy: bool
 
 
-def processes(judge: Judge) -> tuple[Process, ...]:
+def processes(audit: Audit) -> tuple[Process, ...]:
     """Adds a finding for each host that lacks a process, and for each singleton that runs nowhere."""
-    services = services_of(judge.inventory.application)
-    nodes = list(_active_workers(judge))
+    services = services_of(audit.inventory.application)
+    nodes = list(_active_workers(audit))
     rows = []
     for name in services["processes"]:
         states = {node.host: _state(release.processes.get(name)) for node, release in nodes}
         hosts = tuple(host for host, state in states.items() if state == RUNNING)
-        rows.append(Process(name, hosts, False, _check_states(judge, name, states)))
+        rows.append(Process(name, hosts, False, _check_states(audit, name, states)))
     for name in services["singles"]:
-        unit = f"{judge.application}-process-{name}@"
+        unit = f"{audit.application}-process-{name}@"
         healthy = _check_states(
-            judge, name, {node.host: _state(release.singles.get(name)) for node, release in nodes}
+            audit, name, {node.host: _state(release.singles.get(name)) for node, release in nodes}
         )
         hosts = tuple(
             node.host
             for node, release in nodes
-            if any(text == RUNS for instance, text in release.said.items() if instance.startswith(unit))
+            if any(
+                text == RUNS for instance, text in release.status_texts.items() if instance.startswith(unit)
+            )
         )
         # It may be running on an unreachable host.
-        if healthy and not hosts and len(nodes) == len(judge.nodes("workers")):
+        if healthy and not hosts and len(nodes) == len(audit.nodes("workers")):
             message = f"process {name} is not running on any host"
-            judge.report(Code.process_inactive, name, message, judge.journal(nodes[0][0].host, f"'{unit}*'"))
+            audit.report(Code.process_inactive, name, message, audit.journal(nodes[0][0].host, f"'{unit}*'"))
         rows.append(Process(name, hosts, True, healthy and bool(hosts)))
     return tuple(rows)
 
 
-def _active_workers(judge: Judge) -> Iterator[tuple[HostFacts, Release]]:
+def _active_workers(audit: Audit) -> Iterator[tuple[HostFacts, Release]]:
     """Worker hosts that should run every service. Drained hosts and those without a release are already
     reported."""
-    for node in judge.reached("workers"):
+    for node in audit.reached("workers"):
         if node.release and node.release.current and node.release.drained is None:
             yield node, node.release
 
@@ -72,42 +74,42 @@ def _state(running: Mapping[str, str] | None) -> str:
     return RUNNING if RUNNING in running.values() else next(iter(running.values()), "")
 
 
-def _check_states(judge: Judge, name: str, states: Mapping[str, str]) -> bool:
+def _check_states(audit: Audit, name: str, states: Mapping[str, str]) -> bool:
     """Whether all hosts have the service."""
     for host, state in states.items():
         if state == ABSENT:
             message = f"process {name} is not installed on {host} yet"
-            judge.report(Code.process_not_installed, host, message, judge.converge("workers"))
+            audit.report(Code.process_not_installed, host, message, audit.converge("workers"))
         elif state != RUNNING:
             # The journal of a manually stopped process explains nothing, so suggest starting it.
-            journal = judge.journal(host, f"'{judge.application}-process-{name}@*'")
+            journal = audit.journal(host, f"'{audit.application}-process-{name}@*'")
             message = f"{host}: process {name} is {state or 'stopped'}"
-            judge.report(
-                Code.process_down, host, message, journal if state else judge.command_line("undrain", host)
+            audit.report(
+                Code.process_down, host, message, journal if state else audit.command_line("undrain", host)
             )
     return set(states.values()) == {RUNNING}
 
 
-def timers(judge: Judge) -> tuple[Timer, ...]:
+def timers(audit: Audit) -> tuple[Timer, ...]:
     """Reports interrupted runs and stopped timers. A failed run is a failed unit (hosts.py)."""
     rows = []
-    nodes = list(_active_workers(judge))
-    for name in judge.inventory.application.get("timers") or {}:
-        finding_count = len(judge.findings)
+    nodes = list(_active_workers(audit))
+    for name in audit.inventory.application.get("timers") or {}:
+        finding_count = len(audit.findings)
         known = {node.host: release.timers[name] for node, release in nodes if name in release.timers}
         for host in [host for host, timer in known.items() if not timer.waits]:
-            unit = f"{judge.application}-timer-{name}.timer"
+            unit = f"{audit.application}-timer-{name}.timer"
             message = f"{host}: timer {name} is stopped"
-            judge.report(Code.timer_stopped, host, message, judge.on(host, f"sudo systemctl start {unit}"))
+            audit.report(Code.timer_stopped, host, message, audit.on(host, f"sudo systemctl start {unit}"))
         runs = [timer.last for timer in known.values() if timer.last]
         # The host that ran it is the first to know the result.
         last = max(runs, key=lambda run: (run["due"], "said" in run), default=None)
         runs_now = last is not None and last["host"] in known and known[last["host"]].runs
         if last and "said" not in last and not runs_now and last["host"] in known:
-            unit = f"{judge.application}-timer-{name}"
+            unit = f"{audit.application}-timer-{name}"
             message = f"timer {name}: its run of {_minute(last['due'])} on {last['host']} was interrupted"
-            judge.report(Code.timer_interrupted, name, message, judge.journal(last["host"], unit))
-        healthy = len(judge.findings) == finding_count and not (last or {}).get("code")
+            audit.report(Code.timer_interrupted, name, message, audit.journal(last["host"], unit))
+        healthy = len(audit.findings) == finding_count and not (last or {}).get("code")
         rows.append(Timer(name, _describe_run(last, runs_now=runs_now), healthy))
     return tuple(rows)
 

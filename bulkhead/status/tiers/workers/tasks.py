@@ -4,14 +4,14 @@ from collections import defaultdict
 
 from bulkhead.config.problem import listed
 from bulkhead.node.application.probe import FAILED_RUNS
+from bulkhead.status.audit import Audit
 from bulkhead.status.codes import Code
-from bulkhead.status.judge import Judge
 from bulkhead.terminal.text import printable
 
 
-def failing(judge: Judge) -> None:
+def failing(audit: Audit) -> None:
     runs: defaultdict[str, list[tuple[float, bool]]] = defaultdict(list)
-    for node in judge.reached("workers"):
+    for node in audit.reached("workers"):
         for at, task, release, failed in node.task_runs:
             if node.release and release == node.release.current:
                 runs[task].append((at, failed))
@@ -22,4 +22,4 @@ def failing(judge: Judge) -> None:
     ]
     if names:
         message = f"the last {FAILED_RUNS} runs of {listed(names)} failed"
-        judge.report(Code.task_failing, ",".join(names), message, "bulkhead logs workers --errors --since 1h")
+        audit.report(Code.task_failing, ",".join(names), message, "bulkhead logs workers --errors --since 1h")

@@ -1,7 +1,7 @@
 """What `bulkhead status` checks on the worker hosts."""
 
 from bulkhead.node.application import probe
-from bulkhead.status.judge import Judge
+from bulkhead.status.audit import Audit
 from bulkhead.status.tier import Fields, Response, TierStatus
 from bulkhead.status.tiers.workers import background, consumers, screen, tasks
 
@@ -10,13 +10,13 @@ def _parse(response: Response) -> Fields:
     return {"task_runs": response.parsed("task_runs", lambda runs: tuple(map(tuple, runs))) or ()}
 
 
-def _check(judge: Judge) -> Fields:
-    tasks.failing(judge)
+def _check(audit: Audit) -> Fields:
+    tasks.failing(audit)
     return {
-        "workers": consumers.workers(judge),
-        "scheduler": consumers.scheduler(judge),
-        "processes": background.processes(judge),
-        "timers": background.timers(judge),
+        "workers": consumers.workers(audit),
+        "scheduler": consumers.scheduler(audit),
+        "processes": background.processes(audit),
+        "timers": background.timers(audit),
     }
 
 

@@ -37,7 +37,7 @@ class Analysis:
         balancers: Callable[[], Balancers],
     ) -> None:
         self._settings, self._pools, self._log, self._tasks = settings, pools, log, tasks
-        self._probes, self._ask_balancers = probes, balancers
+        self._probes, self._read_balancers = probes, balancers
         self._at_switch: dict[str, Future[Balancers]] = {}
         self._shares: list[float] = []  # of each batch so far, among the servers in service
         self._smoke_tests: dict[str, Future[Verdict]] = {}  # of the current batch, by pool
@@ -46,7 +46,7 @@ class Analysis:
         self.balancers: Balancers = {}  # their latest statistics
 
     def switched(self, hosts: Sequence[str]) -> None:
-        self._at_switch |= dict.fromkeys(hosts, in_background(self._ask_balancers))
+        self._at_switch |= dict.fromkeys(hosts, in_background(self._read_balancers))
 
     def watch(
         self,
@@ -173,7 +173,7 @@ class Analysis:
 
     def _count_retries(self) -> None:
         """Counts the failed requests that HAProxy retried. Its log has them under the second server."""
-        self.balancers = self._ask_balancers()
+        self.balancers = self._read_balancers()
         self._retried = Counter()
         for host in self._log.switched.keys() & self._at_switch.keys():
             for pool in self._pools:
@@ -210,8 +210,8 @@ def retries(first: Balancers, last: Balancers, pool: ServerPool, host: str) -> i
     for name in first.keys() & last.keys():
         before, now = (statistics[name].backend(pool.backend).get(host) for statistics in (first, last))
         if before and now:
-            was_reset = now.asked_again < before.asked_again  # by a reload
-            total += now.asked_again if was_reset else now.asked_again - before.asked_again
+            was_reset = now.retries < before.retries  # by a reload
+            total += now.retries if was_reset else now.retries - before.retries
     return total
 
 

@@ -11,7 +11,7 @@ from bulkhead.node.application import health
 from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.deploy.verification.background import in_background
 from bulkhead.operations.releases.store.local import RELEASE_ID
-from bulkhead.status.outside import Connection, ask, client_context, operator_headers, public_name
+from bulkhead.status.outside import Connection, check_address, client_context, operator_headers, public_name
 
 DEADLINE_SECONDS = 60
 POLL_SECONDS = 0.25
@@ -66,7 +66,7 @@ def _addresses(inventory: Inventory, say: Callable[[str], None]) -> list[str]:
     """Returns the addresses to check. A dead host's own address does not fail over, so it is skipped if
     others respond."""
     own = [address for address in inventory.own_addresses if address in inventory.public]
-    dead = [address for address in own if ask(inventory, address).code is None]
+    dead = [address for address in own if check_address(inventory, address).code is None]
     if len(dead) == len(own):
         return inventory.public_addresses
     for address in dead:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from bulkhead.config.description.checks import Checks
 from bulkhead.errors import FATAL, FailedError
-from bulkhead.operations.commands.deploy.verification.visit import Pages, load_patiently, regressions
+from bulkhead.operations.commands.deploy.verification.visit import Pages, load_with_retries, regressions
 from bulkhead.operations.tiers.application.probes import ServerProbes
 
 
@@ -25,7 +25,7 @@ class ServerChecks:
         if not self._before:
             return []
         return _problems(
-            lambda: regressions(self._before, load_patiently(load, list(self._ports)), self._checks)
+            lambda: regressions(self._before, load_with_retries(load, list(self._ports)), self._checks)
         )
 
     def readiness(self, host: str) -> list[str]:

@@ -49,10 +49,10 @@ class TaskLog:
 
     def verdict(self) -> Verdict | None:
         new = self._new()
-        return judge_tasks(new, self._baseline, self._margin) if new else None
+        return compare_tasks(new, self._baseline, self._margin) if new else None
 
 
-def judge_tasks(new: Sequence[Task], baseline: Sequence[Task], margin: float) -> Verdict:
+def compare_tasks(new: Sequence[Task], baseline: Sequence[Task], margin: float) -> Verdict:
     """Each task has its own baseline, so a burst of one that often fails is no regression."""
     runs, failures = Counter(t.name for t in baseline), Counter(t.name for t in baseline if t.failed)
     by_name: defaultdict[str, list[Task]] = defaultdict(list)

@@ -22,7 +22,7 @@ from bulkhead.operations.commands.deploy.verification.steering import MAX_REQUES
 from bulkhead.operations.commands.deploy.verification.tasks import TaskLog
 from bulkhead.operations.commands.deploy.verification.verdict import compare
 from bulkhead.operations.releases.known_warnings import KnownWarnings
-from bulkhead.operations.tiers.app_servers.pools import ask_balancers, pools_of, serving
+from bulkhead.operations.tiers.app_servers.pools import pools_of, read_balancers, serving
 from bulkhead.operations.tiers.application.probes import ServerProbes
 
 REPORT_SECONDS = 5.0
@@ -75,7 +75,7 @@ class Verifier:
             self._log,
             self._tasks,
             probes,
-            lambda: ask_balancers(inventory, connections)[0],
+            lambda: read_balancers(inventory, connections)[0],
         )
         self._read_baseline()
 

@@ -23,7 +23,7 @@ PROTECTED = (401, 403, 405, TOO_MANY_REQUESTS)  # these say nothing about a page
 Pages = Mapping[str, Page]  # by URL
 
 
-def load_patiently(load: Callable[[Sequence[str]], Pages], urls: Sequence[str]) -> Pages:
+def load_with_retries(load: Callable[[Sequence[str]], Pages], urls: Sequence[str]) -> Pages:
     """Loads a page again while it has a server error, so that a moment of overload does not decide."""
     pages = dict(load(urls))
     for _ in range(RETRIES):
@@ -60,12 +60,12 @@ class Visit:
         """Describes the pages with a server error, whether or not they worked before."""
         if self._checks.waives("page", ""):
             return []
-        pages = load_patiently(self._load, self._urls) if reload or self._after is None else self._after
+        pages = load_with_retries(self._load, self._urls) if reload or self._after is None else self._after
         return [f"{url} returns {page.status}" for url, page in pages.items() if page.status >= 500]
 
     def after(self, say: Callable[[str], None], known: KnownWarnings | None = None) -> list[str]:
         """Prints the warnings, and returns the regressions."""
-        pages = self._after = load_patiently(self._load, self._urls)
+        pages = self._after = load_with_retries(self._load, self._urls)
         broken = regressions(self._before, pages, self._checks)
         if broken or not pages:
             return broken

@@ -107,20 +107,20 @@ class Databases(PatroniMembers, Backups):
 
 
 def member_of(
-    node: HostFacts, answer: Mapping[str, Any], members: Mapping[str, patroni.PatroniMember]
+    node: HostFacts, report: Mapping[str, Any], members: Mapping[str, patroni.PatroniMember]
 ) -> DatabaseHost:
     known = members.get(node.host)
     return DatabaseHost(
         host=node.host,
-        leads=node.patroni is not None and node.patroni.writable,
-        streams=known is not None and known.healthy and not known.leads,
+        is_primary=node.patroni is not None and node.patroni.writable,
+        streams=known is not None and known.healthy and not known.is_primary,
         timeline=known.timeline if known else None,
-        now=float(answer["now"]),
-        data_bytes=int(answer["data_bytes"]),
-        free_bytes=int(answer["free_bytes"]),
-        reserve_bytes=int(answer["reserve_bytes"]),
-        problem=str(answer["problem"]),
-        foreign=bool(answer["foreign"]),
+        now=float(report["now"]),
+        data_bytes=int(report["data_bytes"]),
+        free_bytes=int(report["free_bytes"]),
+        reserve_bytes=int(report["reserve_bytes"]),
+        problem=str(report["problem"]),
+        foreign=bool(report["foreign"]),
         paused=node.patroni is not None and node.patroni.cluster.paused,
         importing=node.patroni is not None and bool(node.patroni.watch.importing),
     )

@@ -10,7 +10,7 @@ from bulkhead.operations.tiers.databases.restore.plan import RestorePlan
 Entry = Mapping[str, Any]
 
 # Ledger events. The ledger waits until those that it lists in AHEAD are written.
-STOPPING, STOPPED, RESTORED, LEADS = "stopping", "stopped", "restored", "leads"
+STOPPING, STOPPED, RESTORED, PROMOTED = "stopping", "stopped", "restored", "leads"
 CLONING, CLONED, RETURNING, RETURNED = "cloning", "cloned", "returning", "returned"
 
 
@@ -44,7 +44,7 @@ class Progress:
         plan = self.plan
         if self.returning:
             return f"{plan.leader} was being made the primary again, with the data from before the restore"
-        if self.has(LEADS):
+        if self.has(PROMOTED):
             pending = [host for host in plan.others if not self.has(CLONED, host)]
             return f"{plan.host} serves the restored data" + (
                 f"; not cloned yet: {', '.join(pending)}" if pending else ""

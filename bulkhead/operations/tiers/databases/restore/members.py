@@ -117,9 +117,9 @@ def members_of(nodes: Mapping[str, HostFacts]) -> dict[str, patroni.PatroniMembe
 
 def follows(members: Mapping[str, patroni.PatroniMember], host: str) -> bool:
     """Whether the standby streams on the primary's timeline. One that has diverged streams only briefly."""
-    timelines = [member.timeline for member in members.values() if member.leads]
+    timelines = [member.timeline for member in members.values() if member.is_primary]
     member = members.get(host)
-    return member is not None and not member.leads and member.healthy and [member.timeline] == timelines
+    return member is not None and not member.is_primary and member.healthy and [member.timeline] == timelines
 
 
 def _copied(nodes: Mapping[str, HostFacts], host: str) -> str:

@@ -24,7 +24,7 @@ class DatabaseHost:
     """One database host, as it is before the restore."""
 
     host: str
-    leads: bool
+    is_primary: bool
     streams: bool
     timeline: int | None
     now: float  # its clock
@@ -79,7 +79,7 @@ def plan_for(
     id: str, moment: Moment | None, members: Mapping[str, DatabaseHost], source: Source
 ) -> RestorePlan:
     """`moment`: None for the end of the archive. Raises RefusedError if there is too little disk space."""
-    primary = next((member for member in members.values() if member.leads), None)
+    primary = next((member for member in members.values() if member.is_primary), None)
     host = target_host(members)
     available = host.free_bytes + host.data_bytes
     if available < source.backup.bytes + SPARE_BYTES:
@@ -89,7 +89,7 @@ def plan_for(
             hint="Free space there, or enlarge the disk.",
         )
     others = [name for name in members if name != host.host]
-    others.sort(key=lambda name: members[name].leads)
+    others.sort(key=lambda name: members[name].is_primary)
     return RestorePlan(
         id=id,
         at=moment.at.timestamp() if moment else source.end or host.now,
@@ -123,7 +123,7 @@ def require_possible(moment: Moment | None, host: DatabaseHost) -> None:
 def target_host(members: Mapping[str, DatabaseHost]) -> DatabaseHost:
     """The standby with the most space. A standby, so that the primary's data stays intact until the end."""
     ranked = sorted(
-        members.values(), key=lambda member: (member.leads, not member.streams, -member.free_bytes)
+        members.values(), key=lambda member: (member.is_primary, not member.streams, -member.free_bytes)
     )
     return ranked[0]
 

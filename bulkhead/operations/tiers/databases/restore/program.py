@@ -28,7 +28,7 @@ PHASES = {
     "checking": "checking tables and indexes",
 }
 # A host that is unreachable for this long counts as lost. Its restore continues without the controller.
-PATIENCE_SECONDS = 120.0
+UNREACHABLE_SECONDS = 120.0
 
 
 @dataclass(frozen=True)
@@ -84,7 +84,7 @@ class RestoreProgram(Remote):
         def poll() -> Mapping[str, Any]:
             nonlocal reported_progress
             state = retry_until(
-                lambda: self.state(host, kind), seconds=PATIENCE_SECONDS, poll_seconds=POLL_SECONDS
+                lambda: self.state(host, kind), seconds=UNREACHABLE_SECONDS, poll_seconds=POLL_SECONDS
             )
             progress = progress_of(state)
             if progress and progress != reported_progress:

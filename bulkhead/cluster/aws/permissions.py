@@ -8,7 +8,7 @@ from typing import Any
 from bulkhead.cluster.aws.kinds import ENVIRONMENT_TAG
 from bulkhead.config import volume_backups
 from bulkhead.config.backups import BackupPaths
-from bulkhead.node.load_balancers.cloud_aws import RIGHTS
+from bulkhead.node.load_balancers.cloud_aws import PERMISSIONS
 
 KEYS = "host-keys"  # parameters below /bulkhead/ENVIRONMENT/
 
@@ -253,7 +253,7 @@ def host(place: Place, group: str, takeovers: Iterable[str]) -> dict[str, Any]:
         {"Effect": "Allow", **keys},
         {"Effect": "Deny", **keys, "Condition": {"StringEquals": {"ssm:Overwrite": "true"}}},
     ]
-    for right in RIGHTS if group == "load_balancers" else ():
+    for right in PERMISSIONS if group == "load_balancers" else ():
         if right.needed_by in takeovers:
             own = {"StringEquals": {f"aws:ResourceTag/{ENVIRONMENT_TAG}": place.environment}}
             statements.append(
@@ -271,7 +271,7 @@ def host(place: Place, group: str, takeovers: Iterable[str]) -> dict[str, Any]:
 
 def boundary(place: Place) -> dict[str, Any]:
     """The most that any host may do. It does not depend on the groups, zones or kind of addresses."""
-    takeovers = {right.needed_by for right in RIGHTS}
+    takeovers = {right.needed_by for right in PERMISSIONS}
     statements = {
         json.dumps(statement): statement
         for group in ("load_balancers", "databases", "filers")

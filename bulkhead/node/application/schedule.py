@@ -15,7 +15,7 @@ from cronsim import CronSim, CronSimError
 WEEKDAYS = ("Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat")
 
 
-def timetable(cron: str | None, every_seconds: int | None) -> Cron | Period:
+def parse_schedule(cron: str | None, every_seconds: int | None) -> Cron | Period:
     """Raises ValueError, with the reason, if it is never due."""
     return Cron(cron) if cron else Period(int(every_seconds or 0))
 

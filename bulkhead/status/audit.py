@@ -49,7 +49,7 @@ class Finding:
 
 
 @dataclass
-class Judge:
+class Audit:
     inventory: Inventory
     facts: Facts
     findings: list[Finding] = field(default_factory=list)
@@ -81,11 +81,11 @@ class Judge:
         self.report(Code.host_timeout, hosts, message, self.on(hosts[0], "uptime"))
 
     def silent(
-        self, node: HostFacts, part: str, what: str, hint: str, code: Code = Code.service_stopped
+        self, node: HostFacts, part: str, message: str, hint: str, code: Code = Code.service_stopped
     ) -> None:
         """Reports a service that does not respond: it has stopped, or has timed out."""
         if part not in node.late:
-            self.report(code, node.host, what, hint)
+            self.report(code, node.host, message, hint)
         elif not self.busy(node):
             message = (
                 f"{node.host}: {part} did not respond within {node.late[part]:g} s. "

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from bulkhead.node.application.timetable import timetable
+from bulkhead.node.application.schedule import parse_schedule
 
 
 def at(text: str) -> float:
@@ -26,11 +26,11 @@ def at(text: str) -> float:
     ],
 )
 def test_the_last_due_time_of_a_cron_expression(cron: str, now: str, due: str) -> None:
-    assert timetable(cron, None).last_due(at(now)) == at(due)
+    assert parse_schedule(cron, None).last_due(at(now)) == at(due)
 
 
 def test_periods_count_from_the_epoch() -> None:
-    assert timetable(None, 420).last_due(at("1970-01-01T00:20")) == 840
+    assert parse_schedule(None, 420).last_due(at("1970-01-01T00:20")) == 840
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_periods_count_from_the_epoch() -> None:
 )
 def test_an_expression_that_is_never_due_is_refused(cron: str, reason: str) -> None:
     with pytest.raises(ValueError, match=re.escape(reason)):
-        timetable(cron, None)
+        parse_schedule(cron, None)
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_an_expression_that_is_never_due_is_refused(cron: str, reason: str) -> N
     ],
 )
 def test_systemd_fires_at_every_due_time(cron: str | None, every_seconds: int | None) -> None:
-    schedule = timetable(cron, every_seconds)
+    schedule = parse_schedule(cron, every_seconds)
     after = at("2026-05-04T11:11:11")
     analyze = ["systemd-analyze", "calendar", "--iterations=40", "--base-time=2026-05-04 11:11:11 UTC"]
     calls = set()
