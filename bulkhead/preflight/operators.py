@@ -8,7 +8,7 @@ from typing import Any
 from bulkhead.config.applications import descriptions
 from bulkhead.config.operators import NAME, PLAIN_KEY, Operator, is_admin
 from bulkhead.config.problem import Problem, shown
-from bulkhead.config.role import ACCOUNT
+from bulkhead.config.role import ACCOUNT, DEPLOYER
 from bulkhead.preflight.cluster import Cluster
 
 _URL_SCHEMES = ("http://", "https://", "file://")
@@ -50,6 +50,11 @@ def _role(cluster: Cluster, variables: Mapping[str, Any], path: str, operator: O
         for other in _list(variables.get("base_operators"))
         if isinstance(other, Mapping) and other is not operator
     ]
+    if operator.get("role") == DEPLOYER and not cluster.group("databases"):
+        yield problem("role", "a deployer needs the lock of the database hosts' etcd", "Use an admin's key.")
+    if operator.get("role") == DEPLOYER and variables.get("release_certificate_group"):
+        message = "with release_certificate_group, a deployer's code could reach the backups"
+        yield problem("role", message, "Remove that variable, or use an admin's key.")
     if "sudo" in operator:
         yield problem("sudo", "only an admin has an account for sudo", "Remove it.")
     if not NAME.fullmatch(name):

@@ -27,9 +27,10 @@ EVENTS = {
     "began": ("release", "before"),
     "ended": ("result", "seconds"),
     "warned": ("warnings",),
+    "migrated": ("said",),
     **dict.fromkeys(("staged", "starting", "standby", "switching", "switched", "workers switched"), ()),
     **dict.fromkeys(("verdict", "back", "finishing", "finished", "failure", "held"), ()),
-    **dict.fromkeys(("rolling back", "rolled back", "migrating", "migrated", "paused", "cleaned up"), ()),
+    **dict.fromkeys(("rolling back", "rolled back", "migrating", "paused", "cleaned up"), ()),
 }
 MAX_CHARACTERS = 4000
 
@@ -39,7 +40,7 @@ def _form(pattern: str) -> Check:
 
 
 def _list(check: Check) -> Check:
-    return lambda values: [check(value) for value in items(values, 1000)]
+    return lambda values: [check(value) for value in items(values, 10_000)]
 
 
 def _mapping(key_pattern: str, check: Check) -> Check:
@@ -75,8 +76,10 @@ FIELDS: dict[str, Check] = {
     "options": _mapping("canary|batches|max_failed|bake|on_failure|no_migrate", _option),
     "warnings": _mapping(r"\w{1,20}", _list(_output)),
     "said": _output,
+    "restore_point": _form(r"(\d{4}-[\d:.T-]{1,30}Z)?"),
+    "verdicts": _mapping(r"[\w .-]{1,100}", _output),
     **dict.fromkeys(("hosts", "nodes", "skipped", "held"), _list(_form(HOST))),
-    **dict.fromkeys(("dropped", "migrations", "verdicts"), _list(_output)),
+    **dict.fromkeys(("dropped", "applied"), _list(_output)),
     **dict.fromkeys(("step", "steps", "seconds"), _count),
     **dict.fromkeys(("migrated", "finished"), bool),
 }

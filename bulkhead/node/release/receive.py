@@ -16,11 +16,12 @@ from bulkhead.node.disks.budget import deploy_reserve_bytes
 from bulkhead.node.errors import Refusal
 from bulkhead.node.layers import Stream, frames
 from bulkhead.node.platforms import this_platform
-from bulkhead.node.release import layers, links, settings, static
+from bulkhead.node.release import layers, links, marks, settings, static
 from bulkhead.node.release.host import ApplicationHost
 
 INTERPRETER = "/usr/bin/python3"
-RESERVED = frozenset(("etc", settings.RECORD, settings.STAGED))  # these decide on a release's settings
+# Root writes these in a release, and trusts them.
+RESERVED = frozenset(("etc", ".etc.new", marks.STALE, settings.RECORD, settings.STAGED))
 
 
 @contextlib.contextmanager

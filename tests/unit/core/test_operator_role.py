@@ -33,13 +33,22 @@ def caller(applications: list[str] | None) -> Caller:
     return Caller.of("id", {"keys": keys, "applications": every, "node_address": "127.0.0.1", "disks": []})
 
 
-def wrong_fields(*entries: dict[str, Any]) -> list[str]:
+def wrong_fields(*entries: dict[str, Any], tier: str = "databases", **more: str) -> list[str]:
     variables = {"ansible_user": "debian", "application": {"name": "shop"}, "base_operators": list(entries)}
-    return [problem.where for problem in operators.check(Cluster({"host1": variables}, {}))]
+    return [
+        problem.where for problem in operators.check(Cluster({"host1": variables | more}, {tier: ["host1"]}))
+    ]
 
 
-def test_viewer_is_accepted() -> None:
-    assert not wrong_fields(ANN | {"applications": ["shop"]})
+@pytest.mark.parametrize("role", ["viewer", "deployer"])
+def test_restricted_role_is_accepted(role: str) -> None:
+    assert not wrong_fields(ANN | {"role": role, "applications": ["shop"]})
+
+
+@pytest.mark.parametrize("cluster", [{"tier": "workers"}, {"release_certificate_group": "bulkhead-pki"}])
+def test_deployer_is_refused_where_hosts_cannot_enforce_the_role(cluster: dict[str, str]) -> None:
+    assert not wrong_fields(ANN, **cluster)
+    assert wrong_fields(ANN | {"role": "deployer"}, **cluster) == ["base_operators.0.role"]
 
 
 @pytest.mark.parametrize(
@@ -130,7 +139,9 @@ def test_viewer_reads_the_inventory_without_a_vault(tmp_path: Path, monkeypatch:
     assert ("in_file" in loaded, loaded["inline"]) == (False, "(encrypted)")
 
 
-@pytest.mark.parametrize(("role", "command"), [("viewer", "deploy"), ("veiwer", "status")])
+@pytest.mark.parametrize(
+    ("role", "command"), [("viewer", "deploy"), ("deployer", "app.run"), ("veiwer", "status")]
+)
 def test_command_line_refuses(role: str, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("BULKHEAD_ROLE", role)
     with pytest.raises(SettingsError, match="BULKHEAD_ROLE"):

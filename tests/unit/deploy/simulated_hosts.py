@@ -21,6 +21,7 @@ from bulkhead.cluster import history, ledger
 from bulkhead.cluster.archive import interpreter
 from bulkhead.cluster.connections import Result
 from bulkhead.errors import Error, UnreachableError
+from bulkhead.node.access import deploys
 from bulkhead.node.application.service_environment import digests
 from bulkhead.node.release.commands import parse_args
 from bulkhead.node.schema.plan import LIVE, PAUSE, READY, SchemaPlan
@@ -289,6 +290,7 @@ class Cluster:
             (drain, "SHARED_SECONDS", 0),
             (run, "Verifier", lambda *arguments, **_: Verifier(self, arguments[4].target.id)),
             (run, "wait_counted", lambda _: None),
+            (run, "probe_hosts", lambda *_, **__: {}),
             (settings, "_require", lambda *_: None),  # slow, and test_deploy_plan.py covers it
             (certificates, "renew", lambda *_: True),
             (live_settings, "require_accepted", lambda *_: None),
@@ -415,6 +417,9 @@ class Cluster:
         return self.map_hosts(hosts, receive)
 
     def run(self, host: Any, command: str, *, input: str | None = None, **_: Any) -> Result:
+        if command.startswith("release "):  # from a deployer
+            assert command.split()[1] in ("list", *deploys.ACTIONS)
+            command = f"{shlex.join([*interpreter(), PROGRAM])} {command.removeprefix('release ')}"
         if not command.startswith(shlex.join([*interpreter(), PROGRAM])):
             return Result("", "", 0)
         args = _parsed(command)

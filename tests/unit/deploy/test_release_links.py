@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from bulkhead.config.description.application import parse
+from bulkhead.node.errors import Refusal
 from bulkhead.node.release import links
 
 
@@ -27,6 +28,19 @@ def test_writable_directories_are_linked_idempotently(
         for directory, target in node.links.items():
             assert os.readlink(tmp_path / "app" / directory) == target
     assert created == [*node.links.values()] * 2
+
+
+def test_root_changes_nothing_through_an_earlier_link(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(subprocess, "run", lambda *_, **__: None)
+    node: Any = SimpleNamespace(application="shop", links={"data": f"{tmp_path}/writable", "a/b": "/mnt/b"})
+    for directory in ("release/app", "writable/b"):
+        (tmp_path / directory).mkdir(parents=True)
+    (tmp_path / "release/app/a").symlink_to("data")
+    with pytest.raises(Refusal, match="a/b"):
+        links.create(node, tmp_path / "release")
+    assert not (tmp_path / "writable/b").is_symlink()
 
 
 def test_links_come_from_writable_and_media() -> None:

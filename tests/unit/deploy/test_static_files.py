@@ -107,3 +107,17 @@ def test_a_host_without_static_files_has_no_directory_for_them(node: host.Applic
     node.static = {}
     static.collect(node)
     assert [path.name for path in node.directory.iterdir()] == ["releases"]
+
+
+def test_links_through_a_writable_directory_are_not_followed(
+    node: host.ApplicationHost, add: Add, tmp_path: Path
+) -> None:
+    directory = add(NEW, 1, own="1")
+    (tmp_path / "writable").mkdir()
+    (tmp_path / "secret").touch()
+    (tmp_path / "writable/planted").symlink_to(tmp_path / "secret")
+    (directory.parent / "data").symlink_to(tmp_path / "writable")
+    (directory / "css/stolen").symlink_to("../../data/planted")
+    (directory / "css/alias").symlink_to("own")
+    static.collect(node)
+    assert served(node) == {"own": "1", "alias": "1"}

@@ -16,7 +16,7 @@ from bulkhead.config.description.own_settings import converged_fields, differing
 from bulkhead.config.inventory import Inventory, store_of
 from bulkhead.config.problem import listed
 from bulkhead.config.role import is_deployer
-from bulkhead.errors import SettingsError
+from bulkhead.errors import RefusedError, SettingsError
 from bulkhead.node.application.service_environment import digests
 from bulkhead.operations.commands.deploy import environment, left_out, restore_warning, resume
 from bulkhead.operations.commands.deploy.early_check import EarlyCheck
@@ -103,6 +103,8 @@ class Preparation:
             )
         queues = {name: queue.drain_deadline_seconds for name, queue in self.application.queues.items()}
         shown += lines(self.plan, self.settings, self.cluster.pools, queues)
+        if is_deployer():
+            shown.append("  the hosts keep their settings and secrets, which only an admin can change")
         if self.plan.schema.migrations:
             shown += restore_warning.warnings(self.inventory, connections)
         if not self.plan.hosts:
@@ -277,6 +279,11 @@ def _with_resumed(
     if not request.resume:
         return replace(request, options=options)
     last = resume.to_resume(last, command_line)
+    if last.keeps_release and is_deployer():
+        raise RefusedError(
+            "The interrupted operation changes settings, which a deployer cannot do.",
+            hint=f"Ask an admin to run: {last.again()}",
+        )
     return replace(
         request,
         operation=last.operation,

@@ -1,7 +1,7 @@
 """`bulkhead deploy` and `bulkhead rollback`: plan -> show -> confirm -> act -> verify -> record."""
 
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import replace
@@ -56,9 +56,10 @@ def operate(
     skipped = left_out.parse(inventory, request.skip)
     operation = _operation(inventory, request, say)
     with operation.locked(connections, exempt=skipped, wait_seconds=request.wait_seconds) as actions:
+        if request.wait_seconds:  # requests that failed during the wait say nothing about this release
+            started = unix_now()
         if is_deployer():
-            nodes = probe_hosts(inventory, connections, inventory.hosts("load_balancers"), only=VISITOR_PARTS)
-            inventory = as_visitor(inventory, nodes.values())
+            inventory = _without_vault(inventory, connections, skipped)
         prepared = prepare(inventory, connections, actions, request, operation.say)
         Deployment(operation, connections, actions, prepared, say, started).run()
 
@@ -223,6 +224,13 @@ def _require_valid(inventory: Inventory, request: DeployRequest) -> None:
         raise SettingsError(f"--ref {problems[0].what}.", hint="Example: --ref v1.4")
     if request.source and not Path(request.source).is_dir():
         raise SettingsError(f"--source {request.source} is not a directory.", hint="Name your checkout.")
+
+
+def _without_vault(inventory: Inventory, connections: Connections, skipped: Collection[str]) -> Inventory:
+    """The load balancers report what the checks of the site need."""
+    balancers = left_out.without(inventory, skipped).hosts("load_balancers")
+    nodes = probe_hosts(inventory, connections, balancers, patient=True, only=VISITOR_PARTS)
+    return as_visitor(inventory, nodes.values())
 
 
 def _operation(inventory: Inventory, request: DeployRequest, output: Say) -> Operation:

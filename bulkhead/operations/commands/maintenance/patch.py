@@ -104,8 +104,8 @@ def operate(operation: Operation, connections: Connections, request: Request) ->
         for line in runs.warnings(inventory, connections, fate):
             operation.say(line)
         run(operation, hosts, services, request, past_operations(inventory, connections))
-        left_out = inventory.everyone.keys() - selected(inventory, request.target)
-        if not operation.dry_run and not certificates.renew(inventory, connections, left_out, operation.say):
+        others = inventory.everyone.keys() - selected(inventory, request.target)
+        if not operation.dry_run and not certificates.renew(inventory, connections, others, operation.say):
             raise FailedError(
                 "The hosts are patched, but certificates that are due were not renewed.",
                 hint="Fix the cause above, then run: bulkhead converge",
