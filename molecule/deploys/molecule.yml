@@ -1,5 +1,5 @@
 ---
-# The hosts of the scenario `defaults`, with good and bad releases, a killed controller and a killed canary.
+# The hosts of the scenario `defaults`, with good and bad releases, a killed controller, a killed canary, and roles.
 scenario:
   name: deploys
   test_sequence: [create, converge, verify, destroy]

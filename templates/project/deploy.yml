@@ -1,6 +1,6 @@
 ---
 # Deploys every push to main with GitHub Actions. Copy it to .github/workflows/ of your APPLICATION's repository.
-# docs/ci.md lists its variables and secrets. They give root on every host.
+# docs/ci.md lists its variables and secrets. The key is a deployer's, which needs no vault password.
 name: Deploy
 
 "on":
@@ -17,7 +17,7 @@ jobs:
   deploy:
     runs-on: ubuntu-24.04
     environment: production
-    timeout-minutes: 60
+    timeout-minutes: 120  # including the wait for the lock
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
@@ -42,13 +42,12 @@ jobs:
       - name: Deploy
         env:
           SSH_KEY: ${{ secrets.SSH_KEY }}
-          VAULT_PASSWORD: ${{ secrets.VAULT_PASSWORD }}
         run: |
           cd cluster
           mkdir -p ~/.ssh && cat known_hosts >>~/.ssh/known_hosts
           eval "$(ssh-agent -s)"
-          trap 'ssh-agent -k >/dev/null; rm -f .vault-password' EXIT
+          trap 'ssh-agent -k >/dev/null' EXIT
           printf '%s\n' "${SSH_KEY:?}" | tr -d '\r' | ssh-add -q -
-          (umask 077 && printf '%s\n' "${VAULT_PASSWORD:?}" >.vault-password)
-          unset SSH_KEY VAULT_PASSWORD
-          "$RUNNER_TEMP/bulkhead/bin/bulkhead" --env production deploy --yes --source ../application
+          unset SSH_KEY
+          export BULKHEAD_ROLE=deployer
+          "$RUNNER_TEMP/bulkhead/bin/bulkhead" --env production deploy --yes --wait 3600 --source ../application

@@ -1,6 +1,6 @@
 ---
-# Patches the hosts every week with GitHub Actions. Copy it to .github/workflows/ of your APPLICATION's repository.
-# docs/ci.md lists its variables and secrets. They give root on every host.
+# Patches the hosts and renews their certificates every week, with GitHub Actions. Copy it to .github/workflows/ of
+# this PROJECT's repository, not the application's: its secrets give root on every host. docs/ci.md lists them.
 name: Patch
 
 "on":
@@ -11,19 +11,16 @@ name: Patch
 permissions:
   contents: read
 
-concurrency: production  # never during a deploy
+concurrency: production-admin
 
 jobs:
   patch:
     runs-on: ubuntu-24.04
-    environment: production
+    environment: production-admin
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
-          repository: ${{ vars.CLUSTER_REPOSITORY }}
-          ssh-key: ${{ secrets.SSH_KEY }}
-          path: cluster
           persist-credentials: false
       - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
         with:
@@ -39,7 +36,6 @@ jobs:
           SSH_KEY: ${{ secrets.SSH_KEY }}
           VAULT_PASSWORD: ${{ secrets.VAULT_PASSWORD }}
         run: |
-          cd cluster
           mkdir -p ~/.ssh && cat known_hosts >>~/.ssh/known_hosts
           eval "$(ssh-agent -s)"
           trap 'ssh-agent -k >/dev/null; rm -f .vault-password' EXIT

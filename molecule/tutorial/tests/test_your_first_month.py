@@ -196,8 +196,10 @@ def test_password_and_redirect(operator):
 def test_operator_is_added(operator):
     shell(RUNNER, "apt-get install -qq --no-install-recommends git openssh-client; useradd -m ci")
     assert as_ci("ssh-keygen -q -t ed25519 -N '' -C ci -f ~/ci-key") == 0
+    assert as_ci("ssh-keygen -q -t ed25519 -N '' -C deploy -f ~/deploy-key") == 0
+    deployer = {"name": "ci", "role": "deployer", "keys": [shell(RUNNER, "cat ~ci/deploy-key.pub").strip()]}
     with (operator.project / VARIABLES / "operators.yml").open("a") as file:
-        file.write(f"      - {shell(RUNNER, 'cat ~ci/ci-key.pub')}")
+        file.write(f"      - {shell(RUNNER, 'cat ~ci/ci-key.pub').strip()}\n  - {json.dumps(deployer)}\n")
     operator.run("bulkhead converge")
     assert can_log_in() == [True] * 3
 
@@ -219,8 +221,7 @@ def test_ci_deploys_in_maintenance_mode_and_an_operator_rolls_back(operator, tmp
     subprocess.run(["podman", "cp", f"{tmp_path}/.", f"{RUNNER}:/home/ci"], check=True)
     shell(RUNNER, "chown -R ci: /home/ci")
     values = {
-        "SSH_KEY": shell(RUNNER, "cat ~ci/ci-key").strip(),
-        "VAULT_PASSWORD": (operator.project / ".vault-password").read_text().strip(),
+        "SSH_KEY": shell(RUNNER, "cat ~ci/deploy-key").strip(),
         "BULKHEAD_PACKAGE": f"./{wheel.name}",
     }
     # What the workflow's action installs.
