@@ -13,6 +13,7 @@ from bulkhead.node.errors import Forbidden
 PARTS = {
     "probes.node": ("units", "disks", "volumes", "certificates", "version", "fence", "firewall", "updates"),
     "probes.busy": ("busy",),
+    "application.memory_use": ("memory_use",),
     "application.probe": ("release", "task_runs", "volume_backups"),
     "brokers.probe": ("members", "queues", "critical", "metrics"),
     "brokers.login": ("broker_login",),

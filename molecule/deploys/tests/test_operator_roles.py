@@ -3,6 +3,8 @@
 The tests share one converge that adds the keys. The last one removes them.
 """
 
+from __future__ import annotations
+
 import json
 import os
 import shlex
@@ -26,7 +28,7 @@ from bulkhead.config import inventory
 from bulkhead.config.inventory import Inventory
 from bulkhead.config.places import project
 from bulkhead.config.role import ACCOUNT, VARIABLE
-from bulkhead.errors import ForbiddenError, RefusedError
+from bulkhead.errors import ForbiddenError, HostError, RefusedError
 from bulkhead.node.errors import Forbidden
 from bulkhead.node.etcd_gateway import encode
 from tests.crafted_releases import RELEASE, escapes, member, upload
@@ -201,7 +203,7 @@ def test_deployer_waits_for_the_lock_deploys_and_rolls_back(deployer: Operator, 
 def test_key_has_no_shell_and_forwards_nothing(operators: dict[str, Operator], name: str) -> None:
     operator = operators[name]
     for command in ("", "id", '"; id; "', "$(id)", "sudo id", "scp -t /tmp", "python3 -"):
-        assert operator.ssh("--", "host1", command).returncode in (Forbidden.code, 1), command
+        assert operator.ssh("--", "host1", command).returncode == Forbidden.code, command
     assert operator.ssh("-s", "host1", "sftp").returncode == Forbidden.code
     assert "PTY allocation request failed" in operator.ssh("-tt", "host1").stderr
     assert "administratively prohibited" in operator.ssh("-W", "127.0.0.1:22", "host1").stderr
@@ -311,7 +313,7 @@ def test_removed_keys_have_no_access(operators: dict[str, Operator], deployer: O
         with pytest.MonkeyPatch.context() as admin:
             admin.delenv(VARIABLE)
             remove_keys()
-        with pytest.raises(ForbiddenError, match="removed"):  # on the open connection
+        with pytest.raises(HostError, match="sudo"):  # the connection is still open
             connections.run(cluster.host("host1"), "true")
     for operator in operators.values():
         assert [operator.ssh(host, "true").returncode for host in HOSTS] == [SSH_FAILED] * len(HOSTS)

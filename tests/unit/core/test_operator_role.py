@@ -2,6 +2,7 @@
 
 import importlib
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ import pytest
 from bulkhead.cli.environment import choose
 from bulkhead.config import inventory, vault
 from bulkhead.config.operators import restricted_keys
+from bulkhead.config.places import FILES
 from bulkhead.config.tiers import TIERS
 from bulkhead.errors import SettingsError
 from bulkhead.node.access import entry, status
@@ -78,7 +80,10 @@ def test_playbook_installs_no_key_that_escapes_its_command(change: dict[str, Any
 
 def test_every_part_of_status_is_open_to_a_viewer() -> None:
     of_tiers = {part for tier in TIERS.values() for part in (*tier.facts, tier.login)}
-    assert {*EVERYWHERE, *OF_APPLICATION, *of_tiers} - {""} <= status.MODULES.keys()
+    code = "".join(file.read_text() for file in (FILES / "bulkhead/status").rglob("*.py"))
+    optional = re.findall(r"request\.parts\.append\((?:probe\.|read_)?(\w+)\)", code)
+    assert "memory_use" in optional
+    assert {*EVERYWHERE, *OF_APPLICATION, *of_tiers, *optional} - {""} <= status.MODULES.keys()
     for part, module in status.MODULES.items():
         assert callable(getattr(importlib.import_module(module), part))
 
