@@ -27,7 +27,7 @@ SECRETS = (
     *("etc/bulkhead/monitoring/collectors*.json", "etc/bulkhead/monitoring/prometheus/haproxy-password"),
     "etc/bulkhead/monitoring/prometheus-alertmanager/alertmanager.yml",
     *("etc/haproxy/users.cfg", "etc/haproxy/certificates", "etc/keepalived/floating-ip*"),
-    "etc/bulkhead/etcd-leader.json",
+    *("etc/bulkhead/etcd-leader.json", "etc/bulkhead/entry.json"),
     *("etc/patroni/config.yml", "etc/patroni/after-restore", "var/lib/postgresql/.pgpass*"),
     *("etc/pgbackrest/pgbackrest.conf", "etc/restic-rest-server/volumes.htpasswd"),
     *("etc/rabbitmq/founding.json", "var/lib/rabbitmq/.erlang.cookie*"),

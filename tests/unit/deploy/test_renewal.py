@@ -1,5 +1,6 @@
 """Which certificates a deploy renews. The scenario `unattended` renews real ones."""
 
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -8,6 +9,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from bulkhead.cluster.connections import Connections
+from bulkhead.errors import FailedError
+from bulkhead.operations.commands.maintenance import patch
+from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.tiers.certificates import _has_same_authorities, _names_if_due
 
 
@@ -45,3 +50,17 @@ def test_outdated_secrets_renew_nothing():
     assert _has_same_authorities(host, {"ca.crt": old.strip()})
     assert not _has_same_authorities(host, {"ca.crt": new})
     assert not _has_same_authorities(host, {"ca.crt": old + new})
+
+
+@pytest.mark.parametrize(("dry_run", "is_renewed"), [(False, True), (False, False), (True, True)])
+def test_patch_renews_the_certificates_of_its_hosts(dry_run, is_renewed, tmp_path, monkeypatch):
+    calls = []
+    cluster = inventory({"app_servers": ["app1", "app2"]}, release_store=str(tmp_path))
+    monkeypatch.setattr(patch, "services_of", lambda *_, **__: [])
+    monkeypatch.setattr(patch, "past_operations", lambda *_: [])
+    monkeypatch.setattr(patch.runs, "warnings", lambda *_: [])
+    monkeypatch.setattr(patch, "run", lambda *_: calls.append("patch"))
+    monkeypatch.setattr(patch.certificates, "renew", lambda *given: calls.append(given[2]) or is_renewed)
+    with nullcontext() if is_renewed else pytest.raises(FailedError), Connections() as connections:
+        patch.operate(Operation(cluster, "patch", True, dry_run), connections, patch.Request("app1"))
+    assert calls == (["patch"] if dry_run else ["patch", {"app2"}])
