@@ -1,14 +1,8 @@
-"""Keeps Ansible from masking ordinary words as secrets.
+"""Limits Ansible's masking of secrets in every playbook, with any strategy."""
 
-Ansible masks a secret wherever it appears, however short it is. It takes for secrets all values of a vault,
-and all parts of a role's `no_log` argument. A setting of `1` would turn the host `db1` into `db$REDACTED$`.
-"""
-
-from types import SimpleNamespace
-
-from ansible.module_utils._internal._secrets import _secret_masker
-from ansible.module_utils.common import arg_spec
 from ansible.plugins.callback import CallbackBase
+
+from bulkhead.config.sources.secret_masking import limit_masking
 
 DOCUMENTATION = """
     name: bulkhead_masking
@@ -18,8 +12,6 @@ DOCUMENTATION = """
       - Tasks that handle secrets have no_log, so masking is a second safeguard.
 """
 
-SHORTEST_SECRET = 8
-
 
 class CallbackModule(CallbackBase):
     CALLBACK_VERSION = 2.0
@@ -28,9 +20,4 @@ class CallbackModule(CallbackBase):
 
     def __init__(self) -> None:
         super().__init__()
-        # On the controller, this validates only roles, whose arguments mix passwords with hosts and paths.
-        arg_spec._secrets = SimpleNamespace(register_secrets=lambda _values: None)
-        spans = _secret_masker._matcher.spans
-        _secret_masker._matcher.spans = lambda text: [
-            (start, end) for start, end in spans(text) if end - start >= SHORTEST_SECRET
-        ]
+        limit_masking()

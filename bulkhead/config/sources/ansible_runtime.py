@@ -96,8 +96,10 @@ def _imported() -> tuple[Any, Any]:
     from ansible.utils.collection_loader import AnsibleCollectionConfig
 
     from bulkhead.config.sources.compiled_templates import templates_once
+    from bulkhead.config.sources.secret_masking import limit_masking
 
     if not AnsibleCollectionConfig.collection_finder:
         init_plugin_loader()
     templates_once()
+    limit_masking()
     return constants, display

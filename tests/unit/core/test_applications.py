@@ -197,7 +197,7 @@ def test_status_asks_each_host_once_for_all_applications(monkeypatch):
     assert [name for name, node in blog.nodes.items() if node.unreachable] == ["db3"]
     assert [bool(own.nodes["lb1"].maintenance_mode) for own in (shop, blog)] == [False, True]
     assert blog.nodes["app1"].services.keys() > shop.nodes["app1"].services.keys()
-    assert blog.answers.keys() == {address.name for address in whole.public}
+    assert blog.responses.keys() == {address.name for address in whole.public}
 
 
 def test_host_leaves_the_pools_and_caches_of_all_applications():

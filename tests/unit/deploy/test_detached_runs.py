@@ -150,7 +150,7 @@ def test_prune_keeps_the_release_of_a_run(units, monkeypatch):
 
 
 def test_pause_stops_runs_and_refuses_new_ones(units, monkeypatch):
-    monkeypatch.setattr(services.Service, "ask_loaded", services.Service.ask_ready)
+    monkeypatch.setattr(services.Service, "check_loaded", services.Service.check_ready)
     units.start("exec sleep 60")
     settings.stage(units.node, NEW, coloured("blue"))
     units.host.run(f"pause {NEW} shop.wsgi:application")
