@@ -8,7 +8,6 @@ link points to their release. They stop listening when another release has taken
 from __future__ import annotations
 
 import contextlib
-import gc
 import os
 import signal
 import sys
@@ -114,8 +113,3 @@ def replace_retired(arbiter: Any, worker: Any) -> None:
     """Runs in the master when a worker exits. Keeps the configured number, not counting retiring ones."""
     retired_mark(worker.pid).unlink(missing_ok=True)
     arbiter.num_workers = arbiter.cfg.workers + len(list(RUNTIME.glob("retired-*")))
-
-
-def skip_last_collection(_arbiter: Any, _worker: Any) -> None:
-    """Collecting an application's objects is most of a worker's exit, and a pause waits for that."""
-    gc.freeze()
