@@ -55,6 +55,9 @@ def _role(cluster: Cluster, variables: Mapping[str, Any], path: str, operator: O
     if operator.get("role") == DEPLOYER and variables.get("release_certificate_group"):
         message = "with release_certificate_group, a deployer's code could reach the backups"
         yield problem("role", message, "Remove that variable, or use an admin's key.")
+    if operator.get("role") == DEPLOYER and variables.get("release_denied_addresses") == []:
+        message = "a deployer's code would get the host's cloud credentials, which can delete the backups"
+        yield problem("role", message, "Give uploads_s3 a key, and leave release_denied_addresses unset.")
     if "sudo" in operator:
         yield problem("sudo", "only an admin has an account for sudo", "Remove it.")
     if not NAME.fullmatch(name):

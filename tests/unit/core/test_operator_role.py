@@ -47,7 +47,10 @@ def test_restricted_role_is_accepted(role: str) -> None:
     assert not wrong_fields(ANN | {"role": role, "applications": ["shop"]})
 
 
-@pytest.mark.parametrize("cluster", [{"tier": "workers"}, {"release_certificate_group": "bulkhead-pki"}])
+@pytest.mark.parametrize(
+    "cluster",
+    [{"tier": "workers"}, {"release_certificate_group": "bulkhead-pki"}, {"release_denied_addresses": []}],
+)
 def test_deployer_is_refused_where_hosts_cannot_enforce_the_role(cluster: dict[str, str]) -> None:
     assert not wrong_fields(ANN, **cluster)
     assert wrong_fields(ANN | {"role": "deployer"}, **cluster) == ["base_operators.0.role"]
