@@ -100,3 +100,6 @@ class _Finder:
 
 
 sys.meta_path.insert(0, _Finder)
+# Python imports `sitecustomize` next. So `migrate` gets its hook even if a script has replaced PYTHONPATH.
+if hook := os.environ.get("BULKHEAD_MIGRATION_HOOK"):
+    sys.path.insert(0, hook)

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from bulkhead.config.places import FILES
-from bulkhead.node.build_release import conda, interpreter
+from bulkhead.node.build_release import conda, interpreter, release
+from bulkhead.operations.releases.build import modules
 from tests import loopback
 from tests.scenario import LONG
 from tests.schema.database import Database
@@ -44,7 +45,9 @@ def python(version, tmp_path_factory):
             patch.setattr(conda, "REQUIREMENTS", FILES / "roles/builder/files/conda-requirements.txt")
             base = interpreter.chosen(directory, "3.12", os.environ)
     requirements = (f"tests/schema/requirements/{name}.txt" for name in ("libraries", version))
-    return loopback.virtualenv(directory / "venv", *requirements, base=base)
+    python = loopback.virtualenv(directory / "venv", *requirements, base=base)
+    release.add_modules(directory / "venv", modules.files(), os.environ)
+    return python
 
 
 @pytest.fixture(scope="session")

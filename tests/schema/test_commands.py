@@ -20,6 +20,8 @@ call_command("migrate", "shop")
 call_command("migrate")
 """
 SHELL_SCRIPT = "set -e\npython manage.py check\npython manage.py migrate\npython manage.py migrate --check\n"
+OWN_PATH = "PYTHONPATH=. python manage.py migrate\n"
+NO_PATH = "python -E manage.py migrate\n"
 
 
 @pytest.fixture
@@ -155,7 +157,9 @@ def test_migrate_by_hand_after_a_reversal_leaves_the_release_working(project):
 
 @only_long
 @pytest.mark.parametrize(
-    ("program", "script"), [("python", CALL_COMMAND), ("sh", SHELL_SCRIPT)], ids=["python", "sh"]
+    ("program", "script"),
+    [("python", CALL_COMMAND), ("sh", SHELL_SCRIPT), ("sh", OWN_PATH), ("sh", NO_PATH)],
+    ids=["python", "sh", "replaces PYTHONPATH", "ignores PYTHONPATH"],
 )
 def test_own_script_migrates_live_and_in_a_pause(unforked, program, script):
     unforked.node.migrate = [program, "upgrade"]

@@ -54,7 +54,7 @@ def as_application(
 def hooked(environment: Mapping[str, str]) -> dict[str, str]:
     """The environment in which Django's `migrate` knows what deploys have kept (ADR 55)."""
     path = os.pathsep.join(filter(None, (str(STARTUP), environment.get("PYTHONPATH"))))
-    return {**environment, "PYTHONPATH": path}
+    return {**environment, "PYTHONPATH": path, "BULKHEAD_MIGRATION_HOOK": str(STARTUP)}
 
 
 def for_command(node: ApplicationHost, release: str | None) -> dict[str, Any]:

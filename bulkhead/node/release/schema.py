@@ -105,7 +105,7 @@ def migrate(
             if gate.read(files.decision) == gate.ABORT:
                 raise Refusal("the pause was cancelled, so no migration was applied")
         if migrates and is_django and not gate.read(files.progress):
-            print(f"Bulkhead saw no Django migration in `{label}`. A script must pass on PYTHONPATH.")
+            print(f"Bulkhead saw no Django migration in `{label}`.")
 
 
 def await_gate(node: ApplicationHost) -> None:
