@@ -9,7 +9,7 @@ from cryptography import x509
 from bulkhead.config.problem import Problem, listed, shown
 from bulkhead.config.schema import plain
 from bulkhead.preflight.cluster import Cluster
-from bulkhead.preflight.secrets import MAKE_SECRETS
+from bulkhead.preflight.secrets import GENERATE_SECRETS
 
 LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 NAME = re.compile(rf"(?=.{{1,240}}$)(\*\.)?({LABEL}\.)*(?![0-9]+$){LABEL}")
@@ -106,7 +106,7 @@ def _forms(setting: Setting) -> Iterator[Mistake]:
 
 def _account(setting: Setting) -> Iterator[Mistake]:
     if not setting("acme_account_key"):
-        yield "acme_account_key", "ACME is enabled, but this secret has no value", MAKE_SECRETS
+        yield "acme_account_key", "ACME is enabled, but this secret has no value", GENERATE_SECRETS
     for name, other in (("acme_eab_key_id", "acme_eab_hmac_key"), ("acme_eab_hmac_key", "acme_eab_key_id")):
         if setting(other) and not setting(name):
             yield name, f"is missing, but {other} is set", "Set both, or neither."

@@ -9,7 +9,7 @@ from bulkhead.config.problem import Problem
 from bulkhead.config.secrets import APPLICATION_SECRETS, SECRETS
 from bulkhead.preflight.cluster import Cluster
 
-MAKE_SECRETS = (
+GENERATE_SECRETS = (
     "In the lab, run `bulkhead lab.up`. Elsewhere, run `bulkhead secrets` (docs/application.md, Secrets)."
 )
 _PLACE = "group_vars/all/secrets.yml"
@@ -74,5 +74,5 @@ def _missing(cluster: Cluster) -> list[Problem]:
         one = cluster.command_line("secrets.set", supplied[0])
         hints.append(f"Run `{one}`, or `{cluster.command_line('settings.import', 'FILE')}`.")
     if len(missing) > len(supplied):
-        hints.append(MAKE_SECRETS)
+        hints.append(GENERATE_SECRETS)
     return [Problem(_PLACE, f"these secrets have no value: {names}", names, " ".join(hints))]

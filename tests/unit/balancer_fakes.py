@@ -138,7 +138,7 @@ class Balancers:
         if self.kept.get(host, {}).pop(address, None) is not None and self.where[NAMES[address]] != host:
             self.open.pop(address, None)
 
-    def end_keep_alive(self, host: str) -> None:
+    def close_keep_alive(self, host: str) -> None:
         self.log.append(f"{host} asks for new connections")
         # HTTP clients reconnect. Shells and other non-HTTP connections stay.
         for address, ports in self.open.items():

@@ -20,7 +20,7 @@ HOME = {"public1": "lb1", "public2": "lb2", "internal": "lb1"}
 
 
 def empty(**changes: float) -> Recording:
-    moments = {"began": 0.0, "fault_at": FAULT, "healed_at": THAWED, "ended": ENDED, **changes}
+    moments = {"started": 0.0, "fault_at": FAULT, "healed_at": THAWED, "finished": ENDED, **changes}
     return Recording(
         addresses=ADDRESSES,
         balancers=("lb1", "lb2"),
@@ -34,9 +34,9 @@ def word(at: float, host: str, *owns: str) -> Claim:
     return Claim(BEGAN + at, host, frozenset(owns))
 
 
-def asked(at: float, milliseconds: float, address: str = PUBLIC1, kind: str = NEW, said: str = "") -> Sample:
+def asked(at: float, milliseconds: float, address: str = PUBLIC1, kind: str = NEW, error: str = "") -> Sample:
     return Sample(
-        BEGAN + at, BEGAN + at + milliseconds / 1000, kind, address, said, broken=bool(said) and kind != NEW
+        BEGAN + at, BEGAN + at + milliseconds / 1000, kind, address, error, broken=bool(error) and kind != NEW
     )
 
 
@@ -65,16 +65,16 @@ def frozen() -> Recording:
         at = dice.random() * every
         while at < ENDED - 0.1:
             took = dice.lognormvariate(2.3 if kind == KEPT else 3.0, 0.45)
-            said = ""
+            error = ""
             if address != PUBLIC2 and FAULT - 0.01 < at < TAKEN:
                 # A lost SYN is sent again a second later.
                 took = 1000 + dice.random() * 40
                 if kind == KEPT:
-                    took, said = (TAKEN - at) * 1000 + 210, "ConnectionResetError"
+                    took, error = (TAKEN - at) * 1000 + 210, "ConnectionResetError"
                 elif dice.random() < 0.3:
-                    took, said = 3000, "TimeoutError: timed out"
-            recording.samples.append(asked(at, took, address, kind, said))
-            at += every if not (kind == KEPT and said) else took / 1000
+                    took, error = 3000, "TimeoutError: timed out"
+            recording.samples.append(asked(at, took, address, kind, error))
+            at += every if not (kind == KEPT and error) else took / 1000
     for number in range(2):
         recording.samples.append(asked(FAULT - 3 + number, 3600, PUBLIC1, STREAM, "ConnectionResetError"))
     recording.claims.sort(key=lambda each: each.at)

@@ -231,7 +231,7 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         """Called once a second, also while the worker is draining."""
         super().notify()
         self.poll_gate()
-        self.end_hung_requests()
+        self.abort_hung_requests()
 
     def poll_gate(self) -> None:
         self.follow_gate()
@@ -282,7 +282,7 @@ class ReleaseWorker(ASGIWorker):  # type: ignore[misc]
         self.requests.discard(connection)
         self.listen()
 
-    def end_hung_requests(self) -> None:
+    def abort_hung_requests(self) -> None:
         hung = self.hung_requests()
         if not hung or not self.alive:
             return

@@ -98,7 +98,7 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
         super().notify()
         if self.alive:
             self.follow_gate()
-        self.end_hung_requests()
+        self.abort_hung_requests()
 
     def follow_gate(self) -> None:
         sockets = self.private + self.shared if self.gate.update() else self.private
@@ -144,7 +144,7 @@ class ReleaseWorker(ThreadWorker):  # type: ignore[misc]  # Gunicorn is installe
         finally:
             del self.requests[conn.sock]
 
-    def end_hung_requests(self) -> None:
+    def abort_hung_requests(self) -> None:
         now, hung = time.monotonic(), []
         for request in list(self.requests.values()):
             if given_up(request.conn):

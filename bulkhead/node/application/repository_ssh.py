@@ -25,7 +25,6 @@ import socket
 import struct
 import sys
 import syslog
-import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NoReturn
 
@@ -218,8 +217,7 @@ def protocol(request: dict[str, Any]) -> dict[str, str]:
 
 def allowed(here: dict[str, Any], request: dict[str, Any], processes: Sequence[int]) -> dict[str, Any]:
     """Asks the application what to run. Retries for a while if a filer is down or a move is in progress."""
-    deadline = time.monotonic() + WAIT_SECONDS
-    while True:
+    for _ in attempts(seconds=WAIT_SECONDS, poll_seconds=0.5):
         response = ask(
             here["lookup_socket"],
             ask="run",
@@ -232,9 +230,7 @@ def allowed(here: dict[str, Any], request: dict[str, Any], processes: Sequence[i
             return job
         if "refused" in response:
             raise Refusal(response["refused"])
-        if time.monotonic() > deadline:
-            raise Refusal(response["wait"])
-        time.sleep(0.5)  # polling interval
+    raise Refusal(response["wait"])
 
 
 class Program:

@@ -142,7 +142,7 @@ class Side:
     # --- who may write --------------------------------------------------------------------------------------
 
     def close(self) -> None:
-        """Makes new sessions read-only. See end_sessions() for open ones."""
+        """Makes new sessions read-only. See close_sessions() for open ones."""
         if self.cluster:
             self.run("; ".join(closing_statements(self.database)))
         else:
@@ -166,7 +166,7 @@ class Side:
             )
         )
 
-    def end_sessions(self) -> None:
+    def close_sessions(self) -> None:
         """Terminates client sessions, so that new ones get the current settings."""
         # Closing does not affect the cluster's superuser. At the source, the application may use our login.
         ours = "usename = session_user" + ("" if self.cluster else " AND application_name = 'bulkhead'")

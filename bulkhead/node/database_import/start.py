@@ -41,7 +41,7 @@ def start(source: Side, cluster: Side, settings: dict[str, Any]) -> None:
     if settings["way_back"]:
         replicate_back(source, cluster, settings, tables=[])  # shows whether the source reaches the cluster
     cluster.close()
-    cluster.end_sessions()
+    cluster.close_sessions()
     tables = [table.name for table in source.tables()]
     if not cluster.tables():
         copy_schema(source, cluster)

@@ -90,7 +90,7 @@ def hand_over(source: Side, cluster: Side, settings: dict[str, Any]) -> dict[str
     else:
         # The cutover is complete, whatever fails now. settle() repeats the second step.
         with contextlib.suppress(Refused, psycopg2.Error):
-            into.end_sessions()  # read-only sessions of an application that is already connected
+            into.close_sessions()  # read-only sessions of an application that is already connected
         with contextlib.suppress(Refused, psycopg2.Error):
             if settings["way_back"]:
                 out.run(f"ALTER SUBSCRIPTION {opposite} ENABLE")
@@ -101,7 +101,7 @@ def change_sides(out: Side, into: Side) -> None:
     """Makes `into` the active database. The two are never writable at the same time."""
     try:
         out.close()
-        out.end_sessions()  # including the blocked writers
+        out.close_sessions()  # including the blocked writers
         into.open()
     except BaseException:
         into.close()  # if this fails, `into` may be writable, so `out` must stay read-only
@@ -113,7 +113,7 @@ def reopen(source: Side, cluster: Side) -> None:
     """Makes the source writable again after an interrupted cutover that left both sides read-only."""
     cluster.close()
     source.open()
-    source.end_sessions()
+    source.close_sessions()
     cluster.run(f"ALTER SUBSCRIPTION {FORWARD} ENABLE")
 
 

@@ -48,7 +48,7 @@ def sessions(shown: str, servers: Collection[str]) -> list[str]:
     return [session for session, pool, server in matches if f"{pool}/{server}" in servers]
 
 
-def end_sessions(worker: str, servers: Collection[str]) -> None:
+def close_sessions(worker: str, servers: Collection[str]) -> None:
     """Close them one at a time: a worker that is stopping refuses `shutdown sessions server`."""
     for session in sessions(send_command(MASTER_SOCKET, f"@!{worker} show sess"), servers):
         send_command(MASTER_SOCKET, f"@!{worker} shutdown session {session}")
@@ -61,13 +61,13 @@ def _lost(pools: Collection[str]) -> set[str]:
     )  # roles/haproxy/files/failover.lua
 
 
-def end_lost_sessions(pools: Collection[str]) -> bool:
+def close_lost_sessions(pools: Collection[str]) -> bool:
     """Close sessions with members that are down; return whether there is still an old worker."""
     workers = old_workers(send_command(MASTER_SOCKET, "show proc"))
     if workers and (servers := _lost(pools)):
         for worker in workers:
             try:
-                end_sessions(worker, servers)
+                close_sessions(worker, servers)
             except LateError as error:  # continue with the others
                 print(f"Old worker {worker}: {error}.", flush=True)
     return bool(workers)
@@ -79,7 +79,7 @@ def main(_arguments: list[str]) -> int:
     has_old_workers = True
     while has_old_workers:
         try:
-            has_old_workers = end_lost_sessions(pools)
+            has_old_workers = close_lost_sessions(pools)
         except LateError as error:
             print(f"{error}. Retrying.", flush=True)
         except NotRunningError as error:

@@ -1,6 +1,5 @@
 """Runs on a database host, as the user postgres: one step of `bulkhead db.restore --table`."""
 
-import time
 from collections.abc import Mapping
 from typing import Any
 
@@ -15,6 +14,7 @@ from bulkhead.node.probes.database_copy import (
     session,
     set_login_rules,
 )
+from bulkhead.node.waiting import retry
 
 LOGIN_SECONDS = 30
 _RELATIONS = """
@@ -65,15 +65,12 @@ def export(database: str, socket: str, table: str) -> dict[str, Any]:
 
 def _wait_for_login(database: str, socket: str) -> None:
     """PostgreSQL does not report when it has reloaded its rules."""
-    deadline = time.monotonic() + LOGIN_SECONDS
-    while True:
-        try:
-            with session(database, socket, INCOMING):
-                return
-        except psycopg2.OperationalError:
-            if time.monotonic() > deadline:
-                raise
-        time.sleep(POLL_SECONDS)
+
+    def log_in() -> None:
+        with session(database, socket, INCOMING):
+            pass
+
+    retry(log_in, psycopg2.OperationalError, seconds=LOGIN_SECONDS, poll_seconds=POLL_SECONDS)
 
 
 def main(request: Mapping[str, Any]) -> None:

@@ -200,7 +200,7 @@ def run_action(args: argparse.Namespace, action: str) -> int:
             if args.change == "renew":
                 rollout.renew_lease()
             else:
-                rollout.end_lease()
+                rollout.release_lease()
         case "verify":
             from bulkhead.node.release.verify import verify  # as in change()
 
@@ -317,7 +317,7 @@ def change(node: host.ApplicationHost, args: argparse.Namespace) -> None:
             if not args.if_expired or rollout.has_expired():
                 switch.settle(node)
             if not rollout.load(node):
-                rollout.end_lease()
+                rollout.release_lease()
         case "ensure":
             from bulkhead.node.release.catch_up import after_converge  # loads TLS
 

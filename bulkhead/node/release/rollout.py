@@ -62,7 +62,7 @@ def renew_lease() -> None:
     systemd.systemctl("try-restart", TIMER, check=False)
 
 
-def end_lease() -> None:
+def release_lease() -> None:
     systemd.not_at_boot([TIMER])
     systemd.systemctl("stop", TIMER, check=False)
 
@@ -74,4 +74,4 @@ def has_expired() -> bool:
 def close(node: ApplicationHost) -> None:
     _file(node).unlink(missing_ok=True)
     sync_directory(node.directory)
-    end_lease()
+    release_lease()

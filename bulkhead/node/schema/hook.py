@@ -159,7 +159,7 @@ class Deploy:
             if other is not self.connection:
                 other.close()
         if self.connection.vendor == "postgresql":
-            locks.end_other_sessions(self.connection)
+            locks.close_other_sessions(self.connection)
 
     def turn(self) -> None:
         with transaction.atomic(self.connection.alias):

@@ -1,4 +1,4 @@
-"""Takes locks without keeping the site waiting, and names or ends the sessions that hold them."""
+"""Takes locks without keeping the site waiting, and names or closes the sessions that hold them."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from django.db import DatabaseError
 
 from bulkhead.node.errors import Refusal
 from bulkhead.node.schema.catalog import query
+from bulkhead.node.waiting import poll_until
 
 T = TypeVar("T")
 ADVISORY_LOCK = 0x62756C6B  # "bulk"
@@ -54,19 +55,19 @@ def limit_wait(connection: Any, seconds: float) -> None:
     query(connection, f"SET lock_timeout = {max(1, int(seconds * 1000))}")
 
 
-def end_other_sessions(connection: Any) -> None:
+def close_other_sessions(connection: Any) -> None:
     others = (
         f"FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid() AND {_OURS}"
     )
     clients = f"{others} AND backend_type = 'client backend'"
     terminated = [row[0] for row in _as_login(connection, f"SELECT pid, pg_terminate_backend(pid) {clients}")]
-    deadline = time.time() + EXIT_SECONDS
-    while terminated and query(
-        connection, "SELECT 1 FROM pg_stat_activity WHERE pid = ANY(%s)", [terminated]
-    ):
-        if time.time() > deadline:  # it may still commit a write
-            raise Refusal("a database session of the application did not end, so no migration was applied")
-        time.sleep(0.01)
+
+    def have_exited() -> bool:
+        return not query(connection, "SELECT 1 FROM pg_stat_activity WHERE pid = ANY(%s)", [terminated])
+
+    # Until a session has exited, it may still commit a write.
+    if terminated and not poll_until(have_exited, seconds=EXIT_SECONDS, poll_seconds=0.01):
+        raise Refusal("a database session of the application did not close, so no migration was applied")
 
 
 def _as_login(connection: Any, sql: str, **parameters: Any) -> list[Any]:

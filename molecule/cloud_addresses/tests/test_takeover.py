@@ -169,7 +169,7 @@ class Watched:
             reader.receive(line)
 
     def __enter__(self) -> Watched:
-        self.recording.began = time.time()
+        self.recording.started = time.time()
         for thread in self.threads:
             thread.start()
         self.stop.wait(2)  # a baseline with only the load
@@ -180,7 +180,7 @@ class Watched:
 
     def __exit__(self, *_: object) -> None:
         self.stop.wait(2)  # check that the state is stable
-        self.recording.ended = time.time()
+        self.recording.finished = time.time()
         self.stop.set()
         for thread in self.threads[: len(ADDRESSES)]:
             thread.join()
@@ -194,7 +194,7 @@ class Watched:
     def verdict(self, what: str, limit: float = LIMIT_SECONDS) -> None:
         """Prints and draws the result, and fails if clients got no response for too long."""
         label = f"{what}: addresses move by calls to the cloud"
-        drawn = picture.svg(self.recording, self.recording.began, self.recording.ended, label=label)
+        drawn = picture.svg(self.recording, self.recording.started, self.recording.finished, label=label)
         file = Path(os.environ["BULKHEAD_STATE"]) / "log" / f"{what.replace(' ', '-')}.svg"
         file.write_text(drawn)
         print(f"\n{what}: {file}")
@@ -202,7 +202,7 @@ class Watched:
             samples = [sample for sample in self.samples if sample.address == vip.address]
             since, till = gaps(self.recording)[vip.address]
             gap = till - since
-            lost = Counter(sample.said for sample in samples if not sample.good)
+            lost = Counter(sample.error for sample in samples if not sample.good)
             print(f"  {vip.name}: {len(samples)} requests, lost {lost.total()} {dict(lost)}, gap {gap:.2f} s")
             assert gap < limit, f"{vip.name}: no response for {gap:.2f} s"
 

@@ -63,7 +63,7 @@ def require_nothing_lost(load: Load) -> None:
     loss = load.losses[0]
     command = (
         "journalctl --utc --quiet --no-hostname --output=short-precise"
-        f" --since=@{loss.at - 3:.0f} --until=@{loss.ended + 1:.0f}"
+        f" --since=@{loss.at - 3:.0f} --until=@{loss.finished + 1:.0f}"
         # Skip successful requests and logins, which are most of a journal.
         """ | grep -vE '"level": "info"|"event": "|sshd|sudo|systemd-logind|session-.*scope'"""
         # A traceback is one long line, with the exception at its end.

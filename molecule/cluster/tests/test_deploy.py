@@ -261,7 +261,7 @@ def require_during_fault(loss: Sample, *broken: float) -> None:
 
     A long response may start before the fault and finish after it.
     """
-    assert any(loss.ended > moment - 1 and loss.at < moment + REQUEST_SECONDS for moment in broken), (
+    assert any(loss.finished > moment - 1 and loss.at < moment + REQUEST_SECONDS for moment in broken), (
         f"{loss}: no fault was active at that time"
     )
 

@@ -80,7 +80,7 @@ def test_gap_includes_the_time_before_the_recorded_fault() -> None:
 def test_only_successful_new_connections_to_the_address_end_a_gap() -> None:
     samples = [
         asked(5.9, 10),
-        asked(6.1, 10, said="TimeoutError"),
+        asked(6.1, 10, error="TimeoutError"),
         asked(6.2, 10, kind=KEPT),
         asked(6.3, 10, PUBLIC2),
         asked(7.0, 10),
@@ -95,7 +95,7 @@ def test_gap_of_a_dead_address_lasts_until_the_end() -> None:
 
 
 def test_claim_holds_until_the_next_one_or_becomes_silent() -> None:
-    recording = empty(began=0, fault_at=2, ended=10)
+    recording = empty(started=0, fault_at=2, finished=10)
     recording.claims = [
         word(0.0, "lb1", PUBLIC1),
         word(0.25, "lb1", PUBLIC1),
@@ -104,7 +104,7 @@ def test_claim_holds_until_the_next_one_or_becomes_silent() -> None:
         *[word(3.3 + tick / 4, "lb2", PUBLIC1) for tick in range(1, 27)],
     ]
     periods = [
-        (round(span.began - BEGAN, 2), round(span.ended - BEGAN, 2), span.owners, span.silent)
+        (round(span.started - BEGAN, 2), round(span.finished - BEGAN, 2), span.owners, span.silent)
         for span in seen.spans(recording, PUBLIC1)
     ]
     assert periods == [
@@ -115,7 +115,7 @@ def test_claim_holds_until_the_next_one_or_becomes_silent() -> None:
 
 
 def test_overlap_lasts_while_both_hosts_claim_the_address() -> None:
-    recording = empty(began=0, fault_at=1, ended=4)
+    recording = empty(started=0, fault_at=1, finished=4)
     recording.claims = [
         *[word(tick / 4, "lb1", *([PUBLIC1] if tick < 8 else [])) for tick in range(16)],
         *[word(tick / 4, "lb2", *([PUBLIC1] if tick >= 6 else [])) for tick in range(16)],
@@ -136,7 +136,7 @@ def test_single_missed_request_is_not_a_notable_gap() -> None:
 
 
 def test_consecutive_claims_are_merged() -> None:
-    recording = empty(ended=1800)
+    recording = empty(finished=1800)
     recording.claims = [word(tick / 4, host, PUBLIC1) for tick in range(7200) for host in ("lb1", "lb2")]
     assert [span.owners for span in seen.spans(recording, PUBLIC1)][-1] == ("lb1", "lb2")
     assert len(seen._claims(recording, "lb1", PUBLIC1)) == 1
@@ -641,11 +641,11 @@ def test_failed_undo_suggests_heal(stage: Stage) -> None:
 
 
 def test_interrupted_drill_suggests_heal() -> None:
-    began = {"operation": "drill lb.freeze", "by": "ann", "at": "now", "event": "began", "host": "lb1"}
-    strikes = {**began, "event": "strikes"}
-    summary = history.operation([began, strikes], running=False)
+    started = {"operation": "drill lb.freeze", "by": "ann", "at": "now", "event": "began", "host": "lb1"}
+    strikes = {**started, "event": "strikes"}
+    summary = history.operation([started, strikes], running=False)
     assert (summary.result, summary.last) == ("interrupted", "strikes lb1")
-    assert history.again([began, strikes]) == "bulkhead drill heal"
+    assert history.again([started, strikes]) == "bulkhead drill heal"
 
 
 # --- reports of address owners ---
@@ -820,7 +820,7 @@ def test_shapes_stay_within_the_view_box() -> None:
 
 
 def test_report_of_a_long_drill_stays_small() -> None:
-    recording = empty(ended=600)
+    recording = empty(finished=600)
     recording.samples = [asked(at / 100, 20, (PUBLIC1, PUBLIC2)[at % 2]) for at in range(50_000)]
     text = page.html(report(recording))
     assert len(text) < 2_000_000

@@ -159,10 +159,10 @@ def test_failed_reload_is_only_reported(environment: Inventory, capsys: pytest.C
     pair.told["lb1"] = replace(pair.told["lb1"], worker_seconds=660)
     pair.open = {V2: {"443": 2}}
 
-    def end_keep_alive(host: str) -> None:
+    def close_keep_alive(host: str) -> None:
         raise FailedError(f"{host}: its HAProxy is down")
 
-    pair.end_keep_alive = end_keep_alive
+    pair.close_keep_alive = close_keep_alive
     fail_back(environment, pair, seconds=1)
     output = capsys.readouterr().out
     assert "lb1 could not ask its clients to reconnect: lb1: its HAProxy is down" in output
@@ -268,7 +268,7 @@ def test_unreachable_old_owner_drains_until_the_deadline(
     assert '"cut": null' in ledger_text(environment)
 
 
-@pytest.mark.parametrize("method", ["drop", "end_keep_alive"])
+@pytest.mark.parametrize("method", ["drop", "close_keep_alive"])
 def test_lost_lock_stops_the_drain(environment: Inventory, method: str) -> None:
     pair = Balancers(public2="lb1")
     pair.told["lb1"] = replace(pair.told["lb1"], worker_seconds=660)

@@ -123,7 +123,7 @@ def test_losses_are_counted_by_kind(
     load = loaded(port, certificate)
     assert load.lost > 0
     assert {loss.kind for loss in load.losses} == kinds, load.summary
-    assert all(error in loss.said for loss in load.losses), load.summary
+    assert all(error in loss.error for loss in load.losses), load.summary
     assert f"lost {load.lost}" in load.summary
 
 

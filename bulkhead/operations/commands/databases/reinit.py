@@ -116,7 +116,7 @@ def _clone(members: Members, host: str, steps: screen.Steps) -> None:
     if "Failed:" in output:
         raise FailedError(f"Patroni did not start the clone: {output.strip().splitlines()[-1]}", hint=STATUS)
     clone = Clone(members, host, before, steps)
-    poll_until(clone.has_ended, seconds=math.inf, poll_seconds=POLL_SECONDS)
+    poll_until(clone.has_finished, seconds=math.inf, poll_seconds=POLL_SECONDS)
 
 
 class Clone:
@@ -130,7 +130,7 @@ class Clone:
         self._progress = ""
         self._progressed_at = self._reported_at = time.monotonic()
 
-    def has_ended(self) -> bool:
+    def has_finished(self) -> bool:
         """Whether the standby is streaming again. Raises FailedError if the clone stalls."""
         nodes, now = self._members.inspect(), time.monotonic()
         if self._streams(nodes):

@@ -65,7 +65,7 @@ def _gap(recording: Recording, _fault: Fault, limit: float) -> Measurement:
         GAP,
         "longest time without a response on a new connection",
         # If no address got a request, the gap is the full drill.
-        round(lengths.get(worst, recording.ended - recording.fault_at) * 1000),
+        round(lengths.get(worst, recording.finished - recording.fault_at) * 1000),
         limit,
         "ms",
         f"{name}; a request every {resolution_ms:.0f} ms",

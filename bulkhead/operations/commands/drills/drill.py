@@ -110,7 +110,7 @@ class Drill:
         owned = listed(name for name, owner in before.items() if owner == struck)
         applicable = ", ".join(f"{name} {limits[name]:g}" for name in self._fault.budgets)
         return [
-            f"{self._inventory.environment_name}: {struck} {self._fault.does}, for {self._seconds} s. "
+            f"{self._inventory.environment_name}: {struck} {self._fault.effect}, for {self._seconds} s. "
             f"Its addresses: {owned}.",
             f"After that, {self._fault.undone}. If this program dies, a timer undoes the fault.",
             f"Load: {self._load(before)}, until the end.",
@@ -136,7 +136,7 @@ class Drill:
             moments=("moved", "moved back") if self._name == PLANNED else ("fault", "healed"),
         )
         with self._scene.watch() as watch, self._scene.load(self._rate) as load:
-            recording.began = self._scene.now()
+            recording.started = self._scene.now()
             self._steps.step(f"baseline load, {BASELINE_SECONDS:g} s")
             self._scene.wait(BASELINE_SECONDS)
             require_responses(load, recording.balancers, watch)
@@ -150,13 +150,13 @@ class Drill:
             if self._name == PLANNED:
                 self._restore_addresses(before, record)
             self._scene.wait(AFTER_SECONDS)
-            recording.ended = self._scene.now()
+            recording.finished = self._scene.now()
         recording.samples, recording.claims, recording.reached = load.samples, watch.claims, watch.reached
         recording.pauses = self._balancers.pauses
         return recording
 
     def _inject(self, struck: str, record: ledger.Record) -> None:
-        self._steps.step(self._fault.does, host=struck)
+        self._steps.step(self._fault.effect, host=struck)
         # Recorded before the fault: if the drill dies, the ledger must show that a fault may remain.
         record("strikes", host=struck)
         if self._name == PLANNED:
@@ -197,7 +197,7 @@ class Drill:
         return Report(
             name=self._name,
             environment=self._inventory.environment_name,
-            what=f"{recording.struck} {self._fault.does}, for {self._seconds} s.",
+            what=f"{recording.struck} {self._fault.effect}, for {self._seconds} s.",
             undone=self._fault.undone,
             load=f"Load: {self._load(recording.before)}.",
             recording=recording,

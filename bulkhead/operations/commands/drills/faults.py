@@ -24,7 +24,7 @@ GAP, OVERLAP, FAILED, BROKEN, WAIT = (
 
 @dataclass(frozen=True)
 class Fault:
-    does: str  # what happens to the load balancer, for the screen and the report
+    effect: str  # what happens to the load balancer, for the screen and the report
     undone: str
     budgets: tuple[str, ...]
     injection: str = ""  # command on the host, as root; {drops_from} and {drops_to}: rules against its peers
@@ -36,7 +36,7 @@ NEEDS_NO_CLIENT = (FAILED, BROKEN, OVERLAP)
 
 FAULTS: Mapping[str, Fault] = {
     "lb.freeze": Fault(
-        does="is frozen while its kernel still responds",
+        effect="is frozen while its kernel still responds",
         undone="its processes resume",
         budgets=(GAP, BROKEN, OVERLAP),
         injection=f"systemctl kill --signal=STOP {UNITS}",
@@ -44,7 +44,7 @@ FAULTS: Mapping[str, Fault] = {
         in_lab="pause",
     ),
     "lb.kill-haproxy": Fault(
-        does="loses HAProxy (SIGKILL)",
+        effect="loses HAProxy (SIGKILL)",
         undone="HAProxy is started, unless systemd has restarted it",
         budgets=(GAP, BROKEN, OVERLAP),
         injection="systemctl kill --signal=KILL haproxy",
@@ -52,7 +52,7 @@ FAULTS: Mapping[str, Fault] = {
         "systemctl start haproxy; }",
     ),
     "lb.partition": Fault(
-        does="is partitioned from the other load balancers",
+        effect="is partitioned from the other load balancers",
         undone="the rules that drop their packets are removed",
         budgets=NEEDS_NO_CLIENT,
         injection=f"""nft --file - <<'RULES'
@@ -64,7 +64,7 @@ RULES""",
         undo=f"nft add table {TABLE}; nft delete table {TABLE}",
     ),
     "lb.power-off": Fault(
-        does="loses power",
+        effect="loses power",
         undone="it boots again",
         budgets=(GAP, BROKEN, OVERLAP),
         # Like a power cut followed by a reboot: nothing is synced, and no process exits cleanly. The sleep
@@ -73,7 +73,7 @@ RULES""",
         in_lab="kill",
     ),
     "lb.planned": Fault(
-        does="hands over its addresses to the next load balancer, as with `bulkhead lb.failover`",
+        effect="hands over its addresses to the next load balancer, as with `bulkhead lb.failover`",
         undone="they move back, as with `bulkhead lb.failback`",
         budgets=(*NEEDS_NO_CLIENT, WAIT),
     ),

@@ -58,10 +58,10 @@ class Sample:
     """A request and its result."""
 
     at: float  # unix seconds
-    ended: float
+    finished: float
     kind: str
     address: str
-    said: str = ""  # the error; "" for a successful response
+    error: str = ""  # "" for a successful response
     server: str = ""  # that responded
     release: str = ""
     broken: bool = False  # the connection was lost too
@@ -69,15 +69,15 @@ class Sample:
 
     @property
     def good(self) -> bool:
-        return not self.said
+        return not self.error
 
     @property
     def milliseconds(self) -> float:
-        return (self.ended - self.at) * 1000
+        return (self.finished - self.at) * 1000
 
     def __str__(self) -> str:
         stamp = time.strftime("%H:%M:%S", time.gmtime(self.at))
-        parts = (self.said, f"after {self.ended - self.at:.1f} s", self.server, self.release, self.detail)
+        parts = (self.error, f"after {self.finished - self.at:.1f} s", self.server, self.release, self.detail)
         return f"{stamp} {self.kind}: {' '.join(filter(None, parts))}"
 
 
@@ -201,7 +201,9 @@ class Load:
             self._stopped or self._now()
         )  # no requests are sent after the stop, so later gaps do not count
         with self._lock:
-            good = sorted(sample.ended for sample in self.samples if sample.good and sample.ended < until)
+            good = sorted(
+                sample.finished for sample in self.samples if sample.good and sample.finished < until
+            )
         return max(later - earlier for earlier, later in pairwise([self._started, *good, until]))
 
     @property

@@ -113,7 +113,7 @@ def html(report: Report) -> str:
         when=when,
         style=STYLE,
         legend=[(name, SWATCHES[style]) for name, style in legend],
-        whole=svg(recording, recording.began, recording.ended, label=label),
+        whole=svg(recording, recording.started, recording.finished, label=label),
         near=_near(recording, label),
         requests=Counter(sample.kind for sample in measured.since_fault(recording, recording.samples)),
         failed=measured.failed(recording),
@@ -128,12 +128,12 @@ def html(report: Report) -> str:
 def _near(recording: Recording, label: str) -> str | None:
     """A second chart of the time around the fault, unless that is most of the drill."""
     worst = measured.notable_gap(recording)
-    start = max(recording.began, recording.fault_at - NEAR_BEFORE)
+    start = max(recording.started, recording.fault_at - NEAR_BEFORE)
     end = recording.fault_at + NEAR_LEAST
     # The longest gap may be at another time; then this chart leaves it out.
     if worst is not None and worst[1] < end:
         end = max(end, worst[2] + NEAR_AFTER)
-    end = min(end, recording.ended)
-    if end - start >= (recording.ended - recording.began) * 0.8:
+    end = min(end, recording.finished)
+    if end - start >= (recording.finished - recording.started) * 0.8:
         return None
     return svg(recording, start, end, label=f"{label}: around the fault", finer=True)

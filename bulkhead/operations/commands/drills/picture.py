@@ -37,9 +37,9 @@ STYLE = """
 """.strip()
 
 
-def svg(recording: Recording, began: float, ended: float, *, label: str, finer: bool = False) -> str:
-    """The time from `began` to `ended` (unix seconds). `finer`: the axis may show tenths of a second."""
-    x_of = scale(began, ended)
+def svg(recording: Recording, started: float, finished: float, *, label: str, finer: bool = False) -> str:
+    """The time from `started` to `finished` (unix seconds). `finer`: the axis may show tenths of a second."""
+    x_of = scale(started, finished)
     charts = TOP + LANE * len(recording.addresses) + GAP
     errors = charts + CHART + GAP
     latency = errors + CHART // 2 + GAP
@@ -54,12 +54,12 @@ def svg(recording: Recording, began: float, ended: float, *, label: str, finer: 
         '<rect width="3" height="6" fill="#ffffff" fill-opacity="0.35"/></pattern></defs>',
         f'<rect class="page" width="{WIDTH}" height="{height}"/>',
         text(LEFT, 22, label, "text title"),
-        *_axis(recording, began, ended, x_of, bottom, finer),
-        *_shade(recording, began, ended, x_of, bottom),
-        *_lanes(recording, began, ended, x_of),
-        *_rates(recording.samples, began, ended, x_of, charts, errors),
-        *_latency(recording.samples, began, ended, x_of, latency),
-        *_moments(recording, began, ended, x_of, bottom),
+        *_axis(recording, started, finished, x_of, bottom, finer),
+        *_shade(recording, started, finished, x_of, bottom),
+        *_lanes(recording, started, finished, x_of),
+        *_rates(recording.samples, started, finished, x_of, charts, errors),
+        *_latency(recording.samples, started, finished, x_of, latency),
+        *_moments(recording, started, finished, x_of, bottom),
         "</svg>",
     ]
     return "\n".join(parts) + "\n"
@@ -141,15 +141,15 @@ def _span(
     classes: Mapping[str, str],
     name: str,
 ) -> Iterator[str]:
-    if span.ended <= start or span.began >= end:
+    if span.finished <= start or span.started >= end:
         return
-    x, until = x_of(span.began), x_of(span.ended)
+    x, until = x_of(span.started), x_of(span.finished)
     width = max(1.5, round(until - x, 1))
     style = classes[span.owners[0]] if len(span.owners) == 1 else TOO_MANY if span.owners else NOBODY
     label = " and ".join(span.owners) or NOBODY
     if span.silent:
         label += ", silent"
-    since = span.began - recording.fault_at
+    since = span.started - recording.fault_at
     title = f"{name}: {label}, from {since:+.2f} s for {span.seconds:.2f} s"
     box = f'x="{x}" y="{y}" width="{width}" height="{BAR}" rx="2"'
     yield f'<rect class="{style}" {box}><title>{safe(title)}</title></rect>'
@@ -171,7 +171,7 @@ def _strip(
     """Where this machine sent its packets."""
     paths = sorted((path for path in recording.reached if path.address == address), key=lambda path: path.at)
     for number, path in enumerate(paths):
-        last = paths[number + 1].at if number + 1 < len(paths) else recording.ended
+        last = paths[number + 1].at if number + 1 < len(paths) else recording.finished
         if path.host in classes and last > start and path.at < end:
             x, until = x_of(path.at), x_of(last)
             label = f"packets for {address} go to {path.host} from {path.at - recording.fault_at:+.2f} s"
@@ -193,8 +193,8 @@ def _rates(
     width = (end - start) / columns
     succeeded, failed = [0] * columns, [0] * columns
     for sample in samples:
-        if start <= sample.ended < end:
-            column = min(columns - 1, int((sample.ended - start) / width))
+        if start <= sample.finished < end:
+            column = min(columns - 1, int((sample.finished - start) / width))
             (succeeded if sample.good else failed)[column] += 1
     rates = [count / width for count in succeeded]
     highest = peak(max(rates))

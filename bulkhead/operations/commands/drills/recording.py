@@ -38,14 +38,14 @@ class OwnerPeriod:
     """The owners of an address during a period. `silent`: the owner has stopped reporting, and no other host
     has reported the address since."""
 
-    began: float
-    ended: float
+    started: float
+    finished: float
     owners: tuple[str, ...]
     silent: bool = False
 
     @property
     def seconds(self) -> float:
-        return self.ended - self.began
+        return self.finished - self.started
 
 
 @dataclass
@@ -54,10 +54,10 @@ class Recording:
     balancers: tuple[str, ...]
     struck: str
     before: Mapping[str, str]  # address's name -> owner
-    began: float = 0.0
+    started: float = 0.0
     fault_at: float = 0.0
     healed_at: float = 0.0
-    ended: float = 0.0
+    finished: float = 0.0
     moments: tuple[str, str] = ("fault", "healed")  # what fault_at and healed_at are called in the report
     samples: list[Sample] = field(default_factory=list)
     claims: list[Claim] = field(default_factory=list)
@@ -72,10 +72,12 @@ class Recording:
 def spans(recording: Recording, address: str) -> list[OwnerPeriod]:
     """The owners of the address throughout the drill, without gaps."""
     claims = [_claims(recording, host, address) for host in recording.balancers]
-    edges = {recording.began, recording.ended}
+    edges = {recording.started, recording.finished}
     edges |= {edge for periods in claims for start, end, _ in periods for edge in (start, end)}
     periods: list[OwnerPeriod] = []
-    for start, end in pairwise(sorted(edge for edge in edges if recording.began <= edge <= recording.ended)):
+    for start, end in pairwise(
+        sorted(edge for edge in edges if recording.started <= edge <= recording.finished)
+    ):
         reporting: list[str] = []
         silent: list[str] = []
         for host, claimed in zip(recording.balancers, claims, strict=True):
@@ -84,7 +86,7 @@ def spans(recording: Recording, address: str) -> list[OwnerPeriod]:
                 (reporting if reports else silent).append(host)
         period = OwnerPeriod(start, end, tuple(reporting or silent), silent=not reporting and bool(silent))
         if periods and (periods[-1].owners, periods[-1].silent) == (period.owners, period.silent):
-            periods[-1] = OwnerPeriod(periods[-1].began, end, period.owners, period.silent)
+            periods[-1] = OwnerPeriod(periods[-1].started, end, period.owners, period.silent)
         else:
             periods.append(period)
     return periods
@@ -94,7 +96,7 @@ def _claims(recording: Recording, host: str, address: str) -> list[tuple[float, 
     """The periods in which the load balancer had the address: start, end, and whether it was reporting."""
     claims = sorted((claim for claim in recording.claims if claim.host == host), key=lambda claim: claim.at)
     periods: list[tuple[float, float, bool]] = []
-    end = Claim(recording.ended, host, frozenset())
+    end = Claim(recording.finished, host, frozenset())
     for claim, following in pairwise([*claims, end]):
         if address not in claim.owns:
             continue
@@ -115,17 +117,17 @@ def overlap(recording: Recording, address: str) -> float:
     return sum(period.seconds for period in spans(recording, address) if len(period.owners) > 1)
 
 
-def gap(samples: Iterable[Sample], address: str, began: float, ended: float) -> tuple[float, float]:
+def gap(samples: Iterable[Sample], address: str, started: float, finished: float) -> tuple[float, float]:
     """The start and end of the longest time without a successful response on a new connection to the
     address."""
     good = sorted(
-        sample.ended
+        sample.finished
         for sample in samples
         if sample.address == address and sample.kind in OPENING and sample.good
     )
-    inside = [at for at in good if began < at < ended]
-    # The last successful response before `began` counts too: the gap may have started there.
-    edges = [max((at for at in good if at <= began), default=began), *inside, ended]
+    inside = [at for at in good if started < at < finished]
+    # The last successful response before `started` counts too: the gap may have started there.
+    edges = [max((at for at in good if at <= started), default=started), *inside, finished]
     return max(pairwise(edges), key=lambda pair: pair[1] - pair[0])
 
 
@@ -133,7 +135,7 @@ def gaps(recording: Recording) -> dict[str, tuple[float, float]]:
     """The longest gap of each address that got requests."""
     requested = {sample.address for sample in recording.samples if sample.kind in OPENING}
     return {
-        vip.address: gap(recording.samples, vip.address, recording.fault_at, recording.ended)
+        vip.address: gap(recording.samples, vip.address, recording.fault_at, recording.finished)
         for vip in recording.addresses
         if vip.address in requested
     }
@@ -142,12 +144,12 @@ def gaps(recording: Recording) -> dict[str, tuple[float, float]]:
 def resolution(recording: Recording, address: str) -> float:
     """The median seconds between responses before the fault, which limits the precision of a gap."""
     good = sorted(
-        sample.ended
+        sample.finished
         for sample in recording.samples
         if sample.address == address
         and sample.kind in OPENING
         and sample.good
-        and sample.ended < recording.fault_at
+        and sample.finished < recording.fault_at
     )
     steps = sorted(later - earlier for earlier, later in pairwise(good))
     return steps[len(steps) // 2] if steps else 0.0
@@ -158,15 +160,15 @@ def notable_gap(recording: Recording) -> tuple[str, float, float] | None:
     between responses."""
     names = {vip.address: vip.name for vip in recording.addresses}
     notable = [
-        (names[address], began, ended)
-        for address, (began, ended) in gaps(recording).items()
-        if ended - began > NOTABLE * resolution(recording, address)
+        (names[address], started, finished)
+        for address, (started, finished) in gaps(recording).items()
+        if finished - started > NOTABLE * resolution(recording, address)
     ]
     return max(notable, key=lambda gap: gap[2] - gap[1], default=None)
 
 
 def since_fault(recording: Recording, samples: Sequence[Sample]) -> list[Sample]:
-    return [sample for sample in samples if sample.ended >= recording.fault_at]
+    return [sample for sample in samples if sample.finished >= recording.fault_at]
 
 
 def failed(recording: Recording) -> Counter[str]:
@@ -192,7 +194,7 @@ def _backlogs(recording: Recording) -> list[tuple[float, float]]:
     """Each pause, extended until its requests had their responses. Later ones queue behind them."""
     opening = [sample for sample in recording.samples if sample.kind in OPENING]
     return [
-        (start, max([end, *(sample.ended for sample in opening if start <= sample.at < end)]))
+        (start, max([end, *(sample.finished for sample in opening if start <= sample.at < end)]))
         for start, end in recording.pauses
     ]
 
@@ -203,7 +205,7 @@ def longest_wait(recording: Recording, *, paused: bool = False) -> float:
     backlogs = _backlogs(recording)
 
     def was_paused(sample: Sample) -> bool:
-        return any(sample.at < end and start < sample.ended for start, end in backlogs)
+        return any(sample.at < end and start < sample.finished for start, end in backlogs)
 
     return max(
         (

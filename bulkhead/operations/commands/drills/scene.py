@@ -164,11 +164,11 @@ def clients_of(addresses: Sequence[VirtualAddress], rate: int, *, streams: int) 
     addresses get PostgreSQL connections, which stop before authentication."""
     public = [vip.address for vip in addresses if vip.kind == "public"]
     internal = [vip.address for vip in addresses if vip.kind != "public"]
-    rate_each = rate / max(1, len(addresses))
-    clients = [Client(DATABASE, (address,), 1 / rate_each) for address in internal]
+    address_rate = rate / max(1, len(addresses))
+    clients = [Client(DATABASE, (address,), 1 / address_rate) for address in internal]
     for address in public:
-        clients.append(Client(NEW, (address,), 1 / (rate_each * NEW_SHARE)))
-        every = KEPT_AT_ONCE / (rate_each * (1 - NEW_SHARE))
+        clients.append(Client(NEW, (address,), 1 / (address_rate * NEW_SHARE)))
+        every = KEPT_AT_ONCE / (address_rate * (1 - NEW_SHARE))
         clients += [Client(KEPT, (address,), every, lives=KEPT_SECONDS)] * KEPT_AT_ONCE
         clients += [Client(STREAM, (address,), 0.1)] * streams
     return clients

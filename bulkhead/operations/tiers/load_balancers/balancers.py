@@ -169,7 +169,7 @@ class LoadBalancers(Facade):
     def _hand_over(self, host: str, *arguments: str) -> None:
         self.work(host, HAND_OVER.command(*arguments), 15)
 
-    def end_keep_alive(self, host: str) -> None:
+    def close_keep_alive(self, host: str) -> None:
         """Reloads HAProxy. The old process then adds "Connection: close" to each response, so that clients
         with a busy keep-alive connection reconnect."""
         self.work(host, "systemctl reload haproxy", RELOAD_SECONDS)

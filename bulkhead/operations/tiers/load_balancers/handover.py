@@ -223,7 +223,7 @@ def _must_reload(move: Move, seconds: float, owner: HandOverState) -> bool:
 def _reload(owner: str, balancers: LoadBalancers, say: Callable[[str], None]) -> None:
     """Reports an error instead of raising it. Busy connections are then closed at the deadline."""
     try:
-        balancers.end_keep_alive(owner)
+        balancers.close_keep_alive(owner)
     except FATAL:
         raise
     except Error as error:
