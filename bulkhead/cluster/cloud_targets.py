@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from bulkhead.cluster.cloud_model import Target
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import Error
-lazy from bulkhead.cluster.cloud import connect
+lazy from bulkhead.cluster.aws import Aws
 lazy from bulkhead.config.cloud import Cloud
 lazy from bulkhead.config.schema import plain
 
@@ -40,7 +40,7 @@ class Query:
     def _run(self, inventory: Inventory) -> None:
         try:
             cloud = Cloud.model_validate(plain(inventory.variables["cloud"]))
-            self._result = Targets(cloud.ports, connect(inventory.environment_name, cloud).targets())
+            self._result = Targets(cloud.ports, Aws(inventory.environment_name, cloud).targets())
         except Error as error:
             self._result = Targets(problem=error.message, hint=error.hint)
         except ValueError:  # pydantic's

@@ -40,6 +40,8 @@ DELETED_AT_ONCE = 10  # parameters in a call
 
 
 class Aws:
+    """Each call has a time limit, and raises an Error that says what to do."""
+
     def __init__(self, environment: str, cloud: Cloud, backup_paths: BackupPaths | None = None) -> None:
         self._backup_paths = backup_paths or BackupPaths()
         self._account = Account(Api(cloud.region), environment, cloud)
@@ -70,6 +72,7 @@ class Aws:
         )
 
     def account(self) -> str:
+        """The account, region and caller. Raises an error if the credentials are missing or expired."""
         return f"AWS account {self._identity['Account']}, {self._cloud.region}, as {self._identity['Arn']}"
 
     def require_permissions(self, changes: Sequence[Change] = ()) -> None:
@@ -129,10 +132,12 @@ class Aws:
         return replace(plan, notes=tuple(filter(None, notes)))
 
     def plan(self, *, remove: bool = False) -> Plan:
+        """How the cloud differs from the description. `remove`: also remove hosts that it does not have."""
         self._discover()
         return self._compare(self._account.resources, remove=remove)
 
     def replacement(self, host: str) -> Plan:
+        """The plan that recreates a host's instance, keeping its address and data disk."""
         self._discover()
         machines = {part.name: part for part in self._desired() if part.kind == Machine.name}
         if host not in machines:
@@ -157,6 +162,7 @@ class Aws:
         return replace(plan, changes=changes)
 
     def removal(self) -> Plan:
+        """The plan that removes everything but the data."""
         self._discover()
         disks = self._account.resources[Disk.name]
         changes = tuple(
@@ -261,6 +267,7 @@ class Aws:
         )
 
     def host_keys(self, instances: Sequence[Instance]) -> Mapping[str, HostKey]:
+        """The keys that hosts have published so far, by host."""
         names = {parameter.key_id: parameter.name for parameter in instances}
         keys = {}
         for instance in self._parameters():
@@ -286,18 +293,23 @@ class Aws:
             self._api.call("ssm", "delete_parameters", Names=names[first : first + DELETED_AT_ONCE])
 
     def targets(self) -> tuple[Target, ...]:
+        """The health of the hosts behind the cloud's own load balancer."""
         return balancer.targets(self._account)
 
     def require_spare(self, host: str) -> None:
+        """Refuses if the cloud's own load balancer has no other healthy target."""
         balancer.require_spare(self._account, host)
 
     def withdraw(self, host: str) -> None:
+        """Takes a load balancer out of the cloud's own, and waits while it drains. Requires a spare."""
         withdraw(self._account, host)
 
     def restore(self, host: str, *, wait: bool = True) -> None:
+        """Registers it again. With `wait`, returns once it gets connections."""
         restore(self._account, host, wait=wait)
 
     def policies(self) -> Mapping[str, Any]:
+        """The permissions of the operator and of each kind of host."""
         # No EC2 calls: these credentials may have no permissions yet.
         hosts = takeovers(self._cloud, len(self._cloud.all_zones))
         return {

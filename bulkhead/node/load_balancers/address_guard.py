@@ -34,10 +34,10 @@ from typing import Any
 from bulkhead.node.load_balancers.arp import EVERYONE, hardware_address, request
 from bulkhead.node.owners import REPORTS, Owners
 
-ROOM = Path("/run/keepalived")
-YIELD = ROOM / "yield"
+RUNTIME = Path("/run/keepalived")
+YIELD = RUNTIME / "yield"
 # keepalived's HAProxy check touches this file at each run, which shows that keepalived is alive.
-MARK = ROOM / "awake/mark"
+MARK = RUNTIME / "awake/mark"
 
 TICK_SECONDS = 0.05
 LIFETIME_SECONDS = 1  # the kernel's minimum; it removes the address up to 0.3 s later

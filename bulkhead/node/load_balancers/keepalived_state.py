@@ -16,8 +16,8 @@ from pathlib import Path
 from bulkhead.node.processes import capture
 
 KEEPALIVED = "/usr/sbin/keepalived"  # not every user has its directory on PATH
-ROOM = Path("/run/keepalived")
-HOLD = ROOM / "hold"
+RUNTIME = Path("/run/keepalived")
+HOLD = RUNTIME / "hold"
 STATES = ("init", "backup", "master", "fault")
 DEADLINE_SECONDS = 10.0
 PAUSE_SECONDS = 0.1
@@ -25,7 +25,7 @@ PAUSE_SECONDS = 0.1
 
 def states(deadline: float) -> dict[str, str]:
     """Signals keepalived, which dumps its state to a file."""
-    dump = ROOM / "keepalived.json"
+    dump = RUNTIME / "keepalived.json"
     dump.unlink(missing_ok=True)
     number = capture([KEEPALIVED, "--signum=JSON"], check=True)
     os.kill(int(Path("/run/keepalived.pid").read_text()), int(number.stdout))

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from bulkhead.cluster.cloud import Provider
+from bulkhead.cluster.aws import Aws
 from bulkhead.cluster.cloud_model import Plan
 from bulkhead.cluster.patroni import PSQL
 from bulkhead.config import inventory
@@ -142,10 +142,10 @@ def test_dead_member_that_left_the_inventory_is_reported_and_removed(load: Load)
 @pytest.mark.step(name="replacements")
 def test_cloud_replace_drains_and_joins(load: Load, monkeypatch: pytest.MonkeyPatch) -> None:
     """The lab's containers stand in for the provider's machines."""
-    provider = Mock(spec=Provider, **{"replacement.return_value": Plan([])})
+    provider = Mock(spec=Aws, **{"replacement.return_value": Plan([])})
     provider.carry_out.side_effect = lambda *_: (destroy("app2"), create_machines())
     monkeypatch.setattr(cloud, "described", Mock())
-    monkeypatch.setattr(cloud, "connect", lambda *_: provider)
+    monkeypatch.setattr(cloud, "Aws", lambda *_: provider)
     monkeypatch.setattr(cloud, "write_inventory", Mock())
     with load.counted("cloud.replace app2") as counts:
         cloud.replace("app2", yes=True, dry_run=False)

@@ -48,7 +48,7 @@ def test_last_healthy_target_is_not_withdrawn_or_replaced(site: Aws, monkeypatch
     with pytest.raises(RefusedError, match="lb2 is the only healthy target on port 443"):
         site.withdraw("lb2")
     monkeypatch.setattr(run, "described", Mock())
-    monkeypatch.setattr(run, "connect", lambda *_: site)
+    monkeypatch.setattr(run, "Aws", lambda *_: site)
     monkeypatch.setattr(run, "cluster", lambda: nullcontext((inventory(), None)))
     monkeypatch.setattr(run, "gather", lambda *_: pytest.fail("the refusal must come first"))
     with pytest.raises(RefusedError, match="only healthy target"):

@@ -6,7 +6,6 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import groupby
 from pathlib import Path
 
-from bulkhead.cluster.cloud import Provider, connect
 from bulkhead.cluster.cloud_model import HostKey, Instance, Plan
 from bulkhead.cluster.connections import Connections, cluster
 from bulkhead.cluster.waiting import retry_until
@@ -23,6 +22,7 @@ from bulkhead.status.codes import Code
 from bulkhead.status.facts import gather
 from bulkhead.status.report import View
 from bulkhead.status.view import view
+lazy from bulkhead.cluster.aws import Aws
 
 BOOT_SECONDS = 900
 POLL_SECONDS = 5.0
@@ -34,15 +34,13 @@ def policies() -> None:
     """Prints JSON."""
     environment = described()
     print_line(
-        json.dumps(
-            connect(environment.name, environment.cloud, environment.backup_paths).policies(), indent=2
-        )
+        json.dumps(Aws(environment.name, environment.cloud, environment.backup_paths).policies(), indent=2)
     )
 
 
 def plan() -> None:
     environment = described()
-    provider = connect(environment.name, environment.cloud, environment.backup_paths)
+    provider = Aws(environment.name, environment.cloud, environment.backup_paths)
     print_line(f"{environment.name}: {provider.account()}")
     planned = provider.plan()
     show(planned, print_line)
@@ -53,7 +51,7 @@ def plan() -> None:
 def apply(*, remove: bool, yes: bool, dry_run: bool) -> None:
     environment = described()
     operation = Operation(environment.inventory, "cloud.apply", yes, dry_run)
-    provider = connect(environment.name, environment.cloud, environment.backup_paths)
+    provider = Aws(environment.name, environment.cloud, environment.backup_paths)
     operation.say(f"{environment.name}: {provider.account()}")
     planned = provider.plan(remove=remove)
     show(planned, operation.say)
@@ -72,7 +70,7 @@ def replace(
     host: str, *, unchecked: bool = False, without_lock: str | None = None, yes: bool, dry_run: bool
 ) -> None:
     environment = described()
-    provider = connect(environment.name, environment.cloud, environment.backup_paths)
+    provider = Aws(environment.name, environment.cloud, environment.backup_paths)
     with cluster() as (inventory, connections):
         operation = Operation(inventory, f"cloud.replace {host}", yes, dry_run, kind="cloud.replace")
         operation.say(f"{environment.name}: {provider.account()}")
@@ -139,7 +137,7 @@ def _require_health(host: str, status: View) -> None:
 def destroy(*, yes: bool, dry_run: bool) -> None:
     environment = described()
     operation = Operation(environment.inventory, "cloud.destroy", yes, dry_run)
-    provider = connect(environment.name, environment.cloud, environment.backup_paths)
+    provider = Aws(environment.name, environment.cloud, environment.backup_paths)
     operation.say(f"{environment.name}: {provider.account()}")
     planned = provider.removal()
     show(Plan(planned.changes), operation.say)
@@ -181,7 +179,7 @@ def show(changes: Plan, say: Callable[[str], None]) -> None:
         say("  Nothing to change.")
 
 
-def write_inventory(here: Described, provider: Provider, say: Callable[[str], None]) -> None:
+def write_inventory(here: Described, provider: Aws, say: Callable[[str], None]) -> None:
     """Waits until every host has published its SSH key, then writes hosts.yml and the known hosts."""
     keys = _keys(provider, provider.instances(), say)
     instances = provider.instances()  # now they have their public addresses
@@ -204,9 +202,7 @@ def write_inventory(here: Described, provider: Provider, say: Callable[[str], No
         _write(file, text, say)
 
 
-def _keys(
-    provider: Provider, instances: Sequence[Instance], say: Callable[[str], None]
-) -> Mapping[str, HostKey]:
+def _keys(provider: Aws, instances: Sequence[Instance], say: Callable[[str], None]) -> Mapping[str, HostKey]:
     names = {instance.name for instance in instances}
     keys = provider.host_keys(instances)
     if names - keys.keys():

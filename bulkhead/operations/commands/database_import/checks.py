@@ -16,7 +16,7 @@ OLDEST = 100000
 # Slots and WAL senders: one for the subscription, and one for each table that it copies in parallel.
 LANES = 3
 # Indexes and WAL need space in addition to the rows.
-ROOM = 1.25
+HEADROOM = 1.25
 # A cautious speed for copying and indexing, to estimate how long the source must keep WAL.
 COPIED_BYTES_PER_SECOND = 10_000_000
 
@@ -202,7 +202,7 @@ def _retention(retention: Facts) -> str:
 
 
 def _disk_space(old: Facts, target: Target) -> list[Problem]:
-    needed = int(old["size"] * ROOM)
+    needed = int(old["size"] * HEADROOM)
     return [
         Problem(
             f"{host} has {byte_count(free)} available, and the database needs {byte_count(needed)}.",

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from bulkhead.cluster.cloud import Provider, public_balancer
+from bulkhead.cluster.cloud import public_balancer
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.tiers import TIERS
 from bulkhead.operations.commands.maintenance.upgrade import upgrade_action
@@ -18,6 +18,7 @@ from bulkhead.operations.tiers.load_balancers.failover import deadline
 from bulkhead.operations.tiers.load_balancers.invariants import DRAINS_REPORTED, HANDED_OVER
 from bulkhead.operations.tiers.load_balancers.own_addresses import CHECK_HAPROXY, OwnAddressService
 from bulkhead.operations.tiers.load_balancers.service import CHECK, LoadBalancerService, order
+lazy from bulkhead.cluster.aws import Aws
 
 
 @dataclass(frozen=True)
@@ -89,7 +90,7 @@ def run(
     host: str | None = None,
     *,
     seconds: int | None = None,
-    outside: Provider | None = None,
+    outside: Aws | None = None,
     services: Sequence[Service] = (),
     left_out: Mapping[str, Claims] | None = None,
 ) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
 
-from bulkhead.cluster.cloud import Provider, public_balancer
+from bulkhead.cluster.cloud import public_balancer
 from bulkhead.cluster.waiting import retry_until
 from bulkhead.config.inventory import VirtualAddress
 from bulkhead.errors import Error, SettingsError
@@ -27,6 +27,7 @@ from bulkhead.operations.tiers.load_balancers.own_addresses import (
     OwnAddressService,
 )
 from bulkhead.status.host_facts import HostFacts
+lazy from bulkhead.cluster.aws import Aws
 
 READY_SECONDS = 30.0
 
@@ -41,7 +42,7 @@ class LoadBalancerService(Service):
         hosts: Iterable[str],
         addresses: tuple[VirtualAddress, ...],
         balancers: LoadBalancers,
-        cloud: Callable[[], Provider | None],
+        cloud: Callable[[], Aws | None],
         *,
         seconds: int | None = None,
         fixes: frozenset[str] = frozenset(),
@@ -58,7 +59,7 @@ class LoadBalancerService(Service):
         self._withdrawn: set[str] = set()
 
     @cached_property
-    def _cloud(self) -> Provider | None:
+    def _cloud(self) -> Aws | None:
         """Lazy, because it needs cloud credentials, which work on other tiers does not."""
         return self._find_cloud()
 
