@@ -3,15 +3,25 @@
 import time
 from datetime import UTC, datetime
 
+import pytest
+
 from bulkhead.cluster.patroni import as_application
 from bulkhead.config import inventory
 from bulkhead.errors import RefusedError
 from tests.lab_operator import bulkhead, healthy_status, on, take_backup
+from tests.ordinary import changes
 from tests.scenario import only_long, wait_until
 from tests.sequence.site import Site
 
 pytestmark = only_long
 HOSTS = ("host1", "host2", "host3")
+
+
+@pytest.fixture
+def column() -> str:
+    """The live release's name for a row's number, which other tests rename."""
+    changes.checkout(int(on("host1", "cat /srv/journal/current/app/edition")))
+    return changes.number_field()
 
 
 def add_row(site: Site) -> int:
@@ -29,7 +39,7 @@ def execute(statement: str) -> None:
     bulkhead("app.run", "python", "manage.py", "shell", "-c", code)
 
 
-def test_dump_in_another_schema_is_served(tmp_path) -> None:
+def test_dump_in_another_schema_is_served(tmp_path, column: str) -> None:
     healthy_status()
     site = Site(inventory.load())
     number = add_row(site)
@@ -48,7 +58,7 @@ def test_dump_in_another_schema_is_served(tmp_path) -> None:
         bulkhead("db.load", str(again), "--no-backup", "--yes")
         bulkhead("app.run", "python", "manage.py", "migrate", "--check")
         assert number in site.request("GET", "/rows", site.addresses[0])
-        query = f"SELECT DISTINCT current_schema FROM entries_row WHERE number = {number}"
+        query = f"SELECT DISTINCT current_schema FROM entries_row WHERE {column} = {number}"
         assert [as_role(host, query) for host in HOSTS] == ["old_app"] * 3
     finally:
         bulkhead("db.load", str(original), "--no-backup", "--yes")
@@ -57,19 +67,19 @@ def test_dump_in_another_schema_is_served(tmp_path) -> None:
     assert not any(on(host, "find /var/tmp -maxdepth 1 -name 'bulkhead-trial-*'") for host in HOSTS)
 
 
-def test_one_table_arrives_beside_the_live_one() -> None:
+def test_one_table_arrives_beside_the_live_one(column: str) -> None:
     healthy_status()
     site = Site(inventory.load())
     take_backup()
     deleted = add_row(site)
     restore = ("db.restore", "--to", f"{datetime.now(UTC):%F %T.%f} UTC", "--table", "entries_row", "--yes")
     later = add_row(site)
-    execute(f"DELETE FROM entries_row WHERE number = {deleted}")
+    execute(f"DELETE FROM entries_row WHERE {column} = {deleted}")
     try:
         bulkhead(*restore)
         exists = "SELECT to_regclass('entries_row_restored')"
         wait_until(lambda: as_role("host1", exists), 30, "host1 has the restored table")
-        query = f"SELECT number FROM entries_row_restored WHERE number IN ({deleted}, {later})"
+        query = f"SELECT {column} FROM entries_row_restored WHERE {column} IN ({deleted}, {later})"
         assert as_role("host1", query) == str(deleted)
         assert {deleted, later} & set(site.request("GET", "/rows", site.addresses[0])) == {later}
         bulkhead(*restore, exit_code=RefusedError.exit_code)
