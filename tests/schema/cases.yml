@@ -121,6 +121,8 @@ remove a model that refers to one that stays:
 remove a field that the last deploy has added:
   - {deploy: ['AddField("item", "sold", BooleanField(default=False))'], way: live}
   - {deploy: ['RemoveField("item", "sold")'], way: live}
+  - {rollback: r1, way: ready}
+  - {redeploy: r2, way: ready}
   - {deploy: [], way: ready}
 the deploy after the next drops what was kept:
   - {deploy: ['RemoveField("item", "code"), AddField("item", "sold", BooleanField(default=False))'], way: live}
@@ -323,3 +325,64 @@ round decimals:
 turn a time into a date:
   - given: ['AddField("item", "seen", DateTimeField(default=datetime.datetime(2020, 1, 1, 9, tzinfo=datetime.UTC)))']
   - {deploy: ['AlterField("item", "seen", DateField())'], way: pause, loses: true}
+
+# Other output of makemigrations
+add and remove timestamps:
+  - deploy:
+      - AddField("item", "created", DateTimeField(auto_now_add=True, default=timezone.now), preserve_default=False)
+      - AddField("item", "updated", DateTimeField(auto_now=True))
+    way: live
+  - {deploy: ['RemoveField("item", "created"), RemoveField("item", "updated")'], way: live}
+  - {rollback: r1, way: ready}
+add and remove a child model:
+  - deploy:
+      - |
+        CreateModel("Gift", [
+            ("item_ptr", OneToOneField("shop.Item", CASCADE, auto_created=True, parent_link=True, primary_key=True)),
+            ("paper", CharField(max_length=9)),
+        ], bases=("shop.item",))
+    way: pause
+  - {deploy: ['DeleteModel("Gift")'], way: [live, pause]}
+add and remove a proxy model:
+  - {deploy: ['CreateModel("Offer", [], options={"proxy": True}, bases=("shop.item",))'], way: live}
+  - {deploy: ['DeleteModel("Offer")'], way: live}
+rename a table and roll back:
+  - {deploy: ['AlterModelTable("item", "goods")'], way: pause}
+  - {rollback: r0, way: pause}
+order with respect to a parent, and stop that:
+  - {given: ['AddField("item", "owner", ForeignKey("shop.Customer", CASCADE, null=True))']}
+  - {deploy: ['AlterOrderWithRespectTo("item", "owner")'], way: [live, pause]}
+  - {deploy: ['AlterOrderWithRespectTo("item", None)'], way: live}
+rename an index and roll back:
+  - {given: ['AddIndex("item", Index(fields=["name"], name="by_name"))']}
+  - {deploy: ['RenameIndex("item", new_name="names", old_name="by_name")'], way: [live, pause]}
+  - {rollback: r1, way: [ready, pause]}
+remove a field of a unique pair:
+  - {given: ['AlterUniqueTogether("item", {("name", "note")})']}
+  - {deploy: ['AlterUniqueTogether("item", set()), RemoveField("item", "note")'], way: live}
+make a field optional, and roll back:
+  - {deploy: ['AlterField("item", "price", IntegerField(null=True))'], way: [live, pause]}
+  - {rollback: r0, way: [ready, pause]}
+replace the primary key:
+  - sql: DELETE FROM shop_customer
+    deploy:
+      - |
+        RemoveField("customer", "id"),
+        AddField("customer", "key", UUIDField(primary_key=True, default=uuid.uuid4, serialize=False)),
+    way: pause
+
+# Django 5.0 and later
+add and remove a field with a default in the database:
+  - {deploy: ['AddField("item", "stock", IntegerField(db_default=3))'], way: live}
+  - {deploy: ['RemoveField("item", "stock")'], way: live}
+add a generated field, and remove it with its source:
+  - deploy:
+      - AddField("item", "double", GeneratedField(expression=F("price") * 2, output_field=IntegerField(), db_persist=True))
+    way: live
+  - {deploy: ['RemoveField("item", "double"), RemoveField("item", "price")'], way: [live, pause]}
+  - {deploy: [], way: ready}
+change the source of a kept generated column:
+  - given:
+      - AddField("item", "double", GeneratedField(expression=F("price") * 2, output_field=IntegerField(), db_persist=True))
+  - {deploy: ['RemoveField("item", "double")'], way: live}
+  - {deploy: ['AlterField("item", "price", BigIntegerField())'], way: pause}

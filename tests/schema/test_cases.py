@@ -1,5 +1,6 @@
 """The cases of cases.yml."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -23,7 +24,9 @@ assert CASES.keys() >= SHORT
 
 
 @pytest.mark.parametrize("name", shortened(CASES, SHORT))
-def test_case(project, name):
+def test_case(project, version, name):
+    if version == "django42" and re.search("db_default|GeneratedField", str(CASES[name])):
+        pytest.skip("Django 4.2 has no such fields")
     for step in CASES[name]:
         if "sql" in step:
             project.database.sql(step["sql"])

@@ -32,6 +32,15 @@ LEFT JOIN pg_index ON indexrelid = r.oid
 WHERE classid = 'pg_class'::regclass AND refclassid = classid AND deptype IN ('a', 'i')
   AND (r.relkind = 'S' OR indisvalid) AND NOT r.relispartition AND {_VISIBLE}
 GROUP BY r.oid, t.oid, indisunique ORDER BY 1"""
+# Before PostgreSQL 15, the column itself has the dependency, and not its expression.
+GENERATED_FROM = """
+SELECT generated.attname FROM pg_attribute source
+JOIN pg_depend ON refobjid = source.attrelid AND refobjsubid = source.attnum
+LEFT JOIN pg_attrdef ON classid = 'pg_attrdef'::regclass AND pg_attrdef.oid = objid
+JOIN pg_attribute generated
+  ON generated.attrelid = source.attrelid AND generated.attnum = coalesce(adnum, objsubid)
+WHERE source.attrelid = to_regclass(%s) AND source.attname = %s
+  AND generated.attgenerated <> '' AND generated.attnum <> source.attnum"""
 
 
 @dataclass

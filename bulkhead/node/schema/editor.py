@@ -93,6 +93,8 @@ class KeepingEditor(Base):  # type: ignore[misc]
                 self.journal.record.forget([kept])
             if old.unique and (old_type != new_type or not new.unique or old.primary_key != new.primary_key):
                 self._release(table)
+            if old_type != new_type:
+                self._drop_kept_generated(table, before)
             alter_field(model, old, new, old_type, new_type, *rest)
             if before != after:
                 self.journal.flush()
@@ -147,6 +149,8 @@ class KeepingEditor(Base):  # type: ignore[misc]
             real = table.columns[column]
             if earlier := record.find(DEFAULT, name, column):
                 record.forget([earlier])
+                # The journal has counted it as optional, and must not record NOT NULL as a new change.
+                real.not_null = catalog.tables(self.connection)[name].columns[column].not_null
             if default and not real.default:
                 self.execute(f"{alter(name, column)} SET DEFAULT {default}", None)
             elif real.is_required:
@@ -190,6 +194,12 @@ class KeepingEditor(Base):  # type: ignore[misc]
         for part in self.journal.parts:
             if names.get(part.target) == table and part.name.startswith(ASIDE):
                 self.execute(part.drop(names[part.table]), None)
+
+    def _drop_kept_generated(self, table: str, source: str) -> None:
+        """PostgreSQL keeps the type of their source. They have no data of their own."""
+        for (column,) in query(self.connection, catalog.GENERATED_FROM, [quote(table), source]):
+            if kept := self.journal.record.find(KEPT, table, column):
+                self.execute(kept.removal(), None)
 
     def _reinstate(self, table: str, column: str | None) -> bool:
         """Going backwards, puts what was kept into service again, with its data."""
