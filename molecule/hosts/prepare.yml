@@ -1,26 +1,22 @@
 ---
-- name: The application of the sequence test, with the Celery settings of examples/hello and a task
+- name: The ordinary project, with the Celery settings of examples/hello and a task that retries
   hosts: localhost
   connection: local
   gather_facts: false
   vars:
     ansible_become: false
-    hosts_source: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}/journal"
   tasks:
-    - name: Copy the application
-      ansible.builtin.copy:
-        src: "{{ playbook_dir }}/../sequence/files/journal/"
-        dest: "{{ hosts_source }}"
-        mode: "0644"
-        directory_mode: "0755"
+    - name: Generate the project
+      ansible.builtin.command:
+        cmd: >-
+          {{ ansible_playbook_python }} -m tests.ordinary --add tests/instrumented molecule/hosts/files
+          {{ hosts_more_files | default('') }}
+        creates: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}/journal/manage.py"
 
-    - name: Add the jobs
+    - name: Replace the Celery settings
       ansible.builtin.copy:
-        content: "{{ lookup('ansible.builtin.file', item.source) | replace('hello', 'journal') }}\n"
-        dest: "{{ hosts_source }}/{{ item.path }}"
+        content: "{{ lookup('ansible.builtin.file', hosts_celery) | replace('hello', 'journal') }}\n"
+        dest: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}/journal/journal/celery.py"
         mode: "0644"
-      loop:
-        - {source: "{{ playbook_dir }}/../../examples/hello/hello/celery.py", path: journal/celery.py}
-        - {source: tasks.py, path: journal/tasks.py}
-        - {source: urls.py, path: journal/urls.py}
-        - {source: requirements.txt, path: requirements.txt}
+      vars:
+        hosts_celery: "{{ playbook_dir }}/../../examples/hello/hello/celery.py"

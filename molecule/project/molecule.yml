@@ -1,6 +1,5 @@
 ---
-# An ordinary Django project that knows nothing of Bulkhead: deployed from a Git URL, with an ASGI pool, a long-running
-# command and uploads that all servers share.
+# The ordinary project from a Git URL, with an ASGI pool, a long-running command and uploads that all servers share.
 scenario:
   name: project
   test_sequence: [create, prepare, converge, verify, destroy]

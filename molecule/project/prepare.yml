@@ -21,17 +21,17 @@
       ansible.builtin.shell:
         cmd: |
           set -eu
-          cp -r "{{ playbook_dir }}/files/board" "{{ project_state }}/board"
-          cd "{{ project_state }}/board"
+          {{ ansible_playbook_python }} -m tests.ordinary --add tests/instrumented molecule/project/files/application
+          cd "{{ project_state }}/journal"
           git init --quiet --initial-branch main
           git add .
-          git -c user.name=Alice -c user.email=alice@board.example commit --quiet --message 'First edition'
-        creates: "{{ project_state }}/board"
+          git -c user.name=Alice -c user.email=alice@journal.example commit --quiet --message 'First edition'
+        creates: "{{ project_state }}/journal/.git"
 
     - name: Describe the application with the repository's URL
       ansible.builtin.copy:
         content: >-
-          {{ lookup('ansible.builtin.file', 'application.yml') | replace('REPOSITORY', project_state ~ '/board') }}
+          {{ lookup('ansible.builtin.file', 'application.yml') | replace('REPOSITORY', project_state ~ '/journal') }}
         dest: "{{ project_state }}/inventory/group_vars/all/application.yml"
         mode: "0600"
 

@@ -1,15 +1,18 @@
 ---
-- name: The application's source
+- name: The ordinary project, twice
   hosts: localhost
   connection: local
   gather_facts: false
   vars:
     ansible_become: false
   tasks:
-    - name: Copy it to where each deploy step can edit it
-      ansible.builtin.copy:
-        src: journal
-        dest: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}"
-        mode: "0644"
-        directory_mode: "0755"
-        force: false
+    - name: Generate the project
+      ansible.builtin.command:
+        cmd: "{{ ansible_playbook_python }} -m tests.ordinary --add tests/instrumented molecule/sequence/files"
+        creates: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}/journal/manage.py"
+
+    - name: Copy it for the second application
+      ansible.builtin.command:
+        cmd: cp -r journal notes
+        chdir: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}"
+        creates: notes

@@ -1,15 +1,12 @@
 ---
-- name: The application of the sequence test, with uploads
+- name: The ordinary project, with uploads of any name and size
   hosts: localhost
   connection: local
   gather_facts: false
   vars:
     ansible_become: false
   tasks:
-    - name: Copy the application
-      ansible.builtin.copy:
-        src: "{{ playbook_dir }}/{{ item }}"
-        dest: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}/journal/"
-        mode: "0644"
-        directory_mode: "0755"
-      loop: [../sequence/files/journal/, files/]
+    - name: Generate the project
+      ansible.builtin.command:
+        cmd: "{{ ansible_playbook_python }} -m tests.ordinary --add tests/instrumented molecule/uploads/files"
+        creates: "{{ lookup('ansible.builtin.env', 'BULKHEAD_STATE') }}/journal/manage.py"

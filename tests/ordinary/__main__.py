@@ -1,11 +1,12 @@
 """Generates the project in a scenario's state directory, with the description and overlay of `bulkhead new`.
 
-With --cache, Django's cache is Redis.
+With --cache, Django's cache is Redis. With --add, it copies directories over the project, and the scenario
+supplies the description and the production settings.
 """
 
+import argparse
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 from bulkhead.config.places import project
@@ -33,19 +34,31 @@ def append(name: str, text: str) -> None:
         file.write(text)
 
 
+def describe() -> None:
+    files = inspection.files_for(project(), str(SOURCE))
+    # The checkout is the project of all scenarios, so the overlay cannot be at its root.
+    overlay = STATE.relative_to(project()) / "overlay"
+    description = files.pop(inspection.FILE).replace("overlay: overlay", f"overlay: {overlay}")
+    write(STATE, {**files, "inventory/group_vars/all/application.yml": description})
+
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("--cache", action="store_true")
+parser.add_argument("--add", nargs="+", default=[], metavar="DIRECTORY", help="relative to the checkout")
+options = parser.parse_args()
+
 shutil.rmtree(SOURCE, ignore_errors=True)
 django = ["uv", "tool", "run", "--quiet", "--constraints", FILES / "requirements.txt", "--from", "django"]
 subprocess.run([*django, "django-admin", "startproject", SOURCE.name], cwd=STATE, check=True)
 shutil.copytree(FILES, SOURCE, dirs_exist_ok=True)
 append("journal/settings.py", SETTINGS)
-if "--cache" in sys.argv:
+if options.cache:
     append("journal/settings.py", CACHE)
     append("requirements.txt", "redis~=6.4.0\n")
 else:  # these hosts have no Valkey, which the overlay would use instead of Django's default
     append("journal/settings.py", NO_CACHE)
 
-files = inspection.files_for(project(), str(SOURCE))
-# The checkout is the project of all scenarios, so the overlay cannot be at its root.
-overlay = STATE.relative_to(project()) / "overlay"
-description = files.pop(inspection.FILE).replace("overlay: overlay", f"overlay: {overlay}")
-write(STATE, {**files, "inventory/group_vars/all/application.yml": description})
+for directory in options.add:
+    shutil.copytree(project() / directory, SOURCE, dirs_exist_ok=True)
+if not options.add:
+    describe()

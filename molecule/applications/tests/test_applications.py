@@ -103,7 +103,7 @@ def blog(webhook):
     if ENTRIES.exists():
         return
     bulkhead("app.add", "shop", "--name", "blog", "--domain", "blog.example")
-    shutil.copytree(STATE / "shop", STATE / "blog", dirs_exist_ok=True)
+    shutil.copytree(STATE / "journal", STATE / "blog", dirs_exist_ok=True)
     edit(f"source: {STATE / 'blog'}", "application", "source")
     edit('python: "3.12"', "application", "python")
     edit("pooling: transaction", "application", "pooling")
@@ -205,13 +205,13 @@ def test_new_application_and_its_maintenance_notified_nobody(webhook):
 
 
 def test_bad_release_of_one_is_rolled_back():
-    views = STATE / "blog/journal/views.py"
+    views = STATE / "blog/entries/views.py"
     views.write_text(views.read_text().replace("Row.objects.create(number=number)", "raise RuntimeError"))
     try:
         with under_load("shop"), under_load("blog", outage_seconds=300):
             bulkhead("deploy", "--app", "blog", "--yes", exit_code=RolledBackError.exit_code)
     finally:
-        shutil.copy(STATE / "shop/journal/views.py", views)
+        shutil.copy(STATE / "journal/entries/views.py", views)
     assert json.loads(bulkhead("ledger", "--json"))[-1]["result"] == "rolled back"
 
 
@@ -398,7 +398,7 @@ def test_removal_keeps_the_data_until_it_is_deleted():
         assert max_connections() < connections
         for host in HOSTS:
             assert on(host, "systemctl list-units --no-legend --type=service,socket,timer '*blog*'") == ""
-        assert on("host1", "sudo -iu postgres psql -Atc 'SELECT count(id) FROM journal_row' blog") == str(
+        assert on("host1", "sudo -iu postgres psql -Atc 'SELECT count(id) FROM entries_row' blog") == str(
             count
         )
         bulkhead("app.delete", "blog", "--yes")

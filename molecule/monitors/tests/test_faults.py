@@ -155,7 +155,7 @@ def test_faults_of_every_tier_deliver_their_alerts() -> None:
     read_only = commands(["app1"], *(f"chmod u{sign}w /srv/volumes/volume1" for sign in "-+"))
     drained = commands([other], "rabbitmq-upgrade drain", "rabbitmq-upgrade revive")
     faults = [
-        failing_view(primary, "journal_row", "/rows", "web"),
+        failing_view(primary, "entries_row", "/rows", "web"),
         Fault("the backup repository stops", "BackupFailing", stopped_backups(primary)),
         Fault("a monitor's Prometheus freezes", "MonitorUnresponsive", frozen(["app2"], "prometheus")),
         Fault(

@@ -1,9 +1,9 @@
 ---
 application:
-  name: board
+  name: journal
   source: file://REPOSITORY
-  asgi: board.asgi:application
-  environment: {DJANGO_SETTINGS_MODULE: board.settings}
+  asgi: journal.asgi:application
+  environment: {DJANGO_SETTINGS_MODULE: project_settings}
   secrets: [SECRET_KEY]
   migrate: [python, manage.py, migrate, --noinput]
   media: {url: /media/, volume: uploads, directory: media}

@@ -9,16 +9,16 @@ from pathlib import Path
 from tests.load import visitors
 from tests.scenario import wait_until
 
-REPOSITORY = Path(os.environ["BULKHEAD_STATE"], "board")
+REPOSITORY = Path(os.environ["BULKHEAD_STATE"], "journal")
 CLOCK_SECONDS = 30
+FIRST, SECOND = 0, 1
 
 
-def commit_edition(name: str) -> None:
-    views = REPOSITORY / "board/views.py"
-    views.write_text(views.read_text().replace('EDITION = "first"', f'EDITION = "{name}"'))
-    author = ["-c", "user.name=Alice", "-c", "user.email=alice@board.example"]
+def commit_edition(edition: int) -> None:
+    (REPOSITORY / "edition").write_text(f"{edition}\n")
+    author = ["-c", "user.name=Alice", "-c", "user.email=alice@journal.example"]
     subprocess.run(
-        ["git", *author, "commit", "--all", "--quiet", "--message", name], cwd=REPOSITORY, check=True
+        ["git", *author, "commit", "--all", "--quiet", "--message", "Edit"], cwd=REPOSITORY, check=True
     )
 
 
@@ -30,8 +30,8 @@ def test_servers_count_visits_in_the_cache(outside) -> None:
 
 
 def test_a_new_edition_is_deployed_and_rolled_back_under_load(outside, fab) -> None:
-    def edition() -> str:
-        response = outside.get("/")
+    def edition() -> int | str:
+        response = outside.get("/", headers={"Accept": "application/json"})
         return json.loads(response.body)["edition"] if response.status == 200 else f"HTTP {response.status}"
 
     seen = set()
@@ -43,11 +43,11 @@ def test_a_new_edition_is_deployed_and_rolled_back_under_load(outside, fab) -> N
             return repr(error)
         return ""
 
-    def clock() -> str:
-        return json.loads(outside.get("/").body)["clock"]
+    def clock() -> int | None:
+        return json.loads(outside.get("/clock").body)["clock"]
 
     place = outside.ask("POST", "/upload", body=b"from the first edition").body.decode()
-    commit_edition("second")
+    commit_edition(SECOND)
     with (
         visitors("deploy and rollback", {"reads": read}, pause_seconds=0.1) as visits,
         ThreadPoolExecutor() as beside,
@@ -55,13 +55,13 @@ def test_a_new_edition_is_deployed_and_rolled_back_under_load(outside, fab) -> N
         stream = beside.submit(outside.get, "/stream")
         result = fab("deploy", "--yes", "--bake", "0")
         assert result.returncode == 0, result.stdout + result.stderr
-        assert edition() == "second"
-        wait_until(lambda: clock() == "second", CLOCK_SECONDS, "the command runs from the new release")
+        assert edition() == SECOND
+        wait_until(lambda: clock() == SECOND, CLOCK_SECONDS, "the command runs from the new release")
         assert outside.get(place).body == b"from the first edition"
         result = fab("rollback", "--yes")
         assert result.returncode == 0, result.stdout + result.stderr
-        assert edition() == "first"
-        wait_until(lambda: clock() == "first", CLOCK_SECONDS, "the command runs from the old release")
+        assert edition() == FIRST
+        wait_until(lambda: clock() == FIRST, CLOCK_SECONDS, "the command runs from the old release")
         assert stream.result().body.endswith(b"end\n"), "a stream was cut"
     assert visits.failed() == []
-    assert seen == {"first", "second"}
+    assert seen == {FIRST, SECOND}

@@ -10,7 +10,7 @@ from tests.bucket import PORT, bucket_variables, serving_bucket
 from tests.lab_operator import STATE, bulkhead, on
 from tests.scenario import converge
 
-BUCKET = "board-uploads"
+BUCKET = "journal-uploads"
 
 
 def test_uploads_move_to_a_bucket(inventory, outside) -> None:

@@ -11,7 +11,7 @@ FAILING_MIGRATION = """\
 from django.db import migrations
 
 class Migration(migrations.Migration):
-    dependencies = [("journal", "0001_initial")]
+    dependencies = [("entries", "0001_initial")]
     operations = [migrations.RunSQL("SELECT 1 / 0")]
 """
 
@@ -38,7 +38,7 @@ def test_recover_restores_the_rows_and_the_last_live_revision() -> None:
         cluster.wait_for_write()
     rows = [sorted(own.read("/rows")) for own in cluster.applications]
     (source / "edition").write_text(f"{edition + 1}\n")
-    (source / "journal/migrations/0002_fails.py").write_text(FAILING_MIGRATION)
+    (source / "entries/migrations/0002_fails.py").write_text(FAILING_MIGRATION)
     commit()
     archive = "cd / && sudo -u postgres pgbackrest --stanza=sequence check"  # waits for PostgreSQL's archiver
     cluster.run("ssh", "-F", str(cluster.state_directory / "ssh_config"), cluster.primary(), archive)

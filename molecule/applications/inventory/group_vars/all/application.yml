@@ -1,9 +1,9 @@
 ---
 application:
   name: shop
-  source: .molecule/applications/shop  # prepare.yml puts it there
+  source: .molecule/applications/journal  # prepare.yml puts it there
   wsgi: journal.wsgi:application
-  celery: service_tasks:celery
+  celery: journal.celery:app
   environment: {DJANGO_SETTINGS_MODULE: service_settings}
   secrets: [SECRET_KEY]
   migrate: [python, -m, django, migrate, --noinput]

@@ -4,7 +4,7 @@ application:
   source: .molecule/monitors/journal  # prepare.yml puts it there
   wsgi: journal.wsgi:application
   celery: journal.celery:app
-  environment: {DJANGO_SETTINGS_MODULE: journal.settings}
+  environment: {DJANGO_SETTINGS_MODULE: cluster_settings}
   secrets: [SECRET_KEY]
   migrate: [python, -m, django, migrate, --noinput]
   health: {live: /health, ready: /health}

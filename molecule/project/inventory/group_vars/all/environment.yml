@@ -7,6 +7,6 @@ node_networks:
 virtual_addresses:
   - {name: public, address: 198.18.23.101, kind: public, owner: lb1}
   - {name: internal, address: 198.18.23.103, kind: internal, owner: lb1}
-public_names: [board.example]
+public_names: [journal.example]
 volumes:
   - {id: uploads, quota_gigabytes: 1, state: active}

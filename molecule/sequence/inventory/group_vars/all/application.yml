@@ -1,9 +1,9 @@
 ---
 application:
   name: journal
-  source: .molecule/sequence/journal  # prepare.yml copies it there
+  source: .molecule/sequence/journal  # prepare.yml puts it there
   wsgi: journal.wsgi:application
-  environment: {DJANGO_SETTINGS_MODULE: journal.settings}
+  environment: {DJANGO_SETTINGS_MODULE: cluster_settings}
   secrets: [SECRET_KEY]
   migrate: [python, -m, django, migrate, --noinput]
   health: {live: /health, ready: /health}
@@ -17,9 +17,9 @@ applications:
     slot: 1
     public_names: [notes.example]
     application:
-      source: molecule/sequence/files/journal
+      source: .molecule/sequence/notes
       wsgi: journal.wsgi:application
-      environment: {DJANGO_SETTINGS_MODULE: journal.settings, ALLOWED_HOSTS: notes.example}
+      environment: {DJANGO_SETTINGS_MODULE: cluster_settings, ALLOWED_HOSTS: notes.example}
       secrets: [SECRET_KEY]
       migrate: [python, -m, django, migrate, --noinput]
       health: {live: /health, ready: /health}

@@ -3,7 +3,7 @@ application:
   name: journal
   source: .molecule/uploads/journal  # prepare.yml puts it there
   wsgi: journal.wsgi:application
-  environment: {DJANGO_SETTINGS_MODULE: upload_settings}
+  environment: {DJANGO_SETTINGS_MODULE: cluster_settings}
   secrets: [SECRET_KEY]
   migrate: [python, -m, django, migrate, --noinput]
   health: {live: /health, ready: /health}

@@ -5,9 +5,11 @@ from django.core.files import File
 from django.core.files.storage import default_storage
 from django.http import FileResponse, HttpResponse
 from django.urls import path
+from django.views.decorators.csrf import csrf_exempt
 from journal import urls
 
 
+@csrf_exempt
 def file(request, name):
     if request.method == "GET":
         return FileResponse(default_storage.open(name))
@@ -23,4 +25,4 @@ def link(_request, name):
     return HttpResponse(default_storage.url(name))
 
 
-urlpatterns = [*urls.urlpatterns, path("files/<path:name>", file), path("links/<path:name>", link)]
+urlpatterns = [path("files/<path:name>", file), path("links/<path:name>", link), *urls.urlpatterns]

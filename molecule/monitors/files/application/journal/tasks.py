@@ -1,5 +1,5 @@
 from journal.celery import app
-from journal.jobs import record as record
+from retrying import record as record
 
 
 @app.task

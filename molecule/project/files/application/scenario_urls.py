@@ -5,15 +5,13 @@ from django.core.cache import cache
 from django.core.files.base import ContentFile
 from django.core.files.storage import default_storage
 from django.http import HttpResponse, JsonResponse, StreamingHttpResponse
+from django.urls import path
+from django.views.decorators.csrf import csrf_exempt
+from journal import urls
 
-from board.models import Tick
 
-EDITION = "first"
-
-
-async def index(_request):
-    tick = await Tick.objects.afirst()
-    return JsonResponse({"edition": EDITION, "clock": tick and tick.edition})
+async def clock(_request):
+    return JsonResponse({"clock": await cache.aget("clock")})
 
 
 def visits(_request):
@@ -21,6 +19,7 @@ def visits(_request):
     return JsonResponse({"visits": cache.incr("visits"), "server": socket.gethostname()})
 
 
+@csrf_exempt
 def upload(request):
     return HttpResponse(default_storage.url(default_storage.save("note.txt", ContentFile(request.body))))
 
@@ -33,3 +32,12 @@ async def stream(_request):
         yield "end\n"
 
     return StreamingHttpResponse(lines(), content_type="text/plain")
+
+
+urlpatterns = [
+    path("clock", clock),
+    path("stream", stream),
+    path("upload", upload),
+    path("visits", visits),
+    *urls.urlpatterns,
+]

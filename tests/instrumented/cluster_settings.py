@@ -1,5 +1,11 @@
+"""Settings of the ordinary project in the scenarios that have their own description and `scenario_urls`."""
+
 import os
 
+from journal.settings import *  # noqa: F403 - as an overlay does
+from journal.settings import MIDDLEWARE
+
+DEBUG = False
 SECRET_KEY = os.environ["SECRET_KEY"]
 ALLOWED_HOSTS = os.environ["ALLOWED_HOSTS"].split(",")
 DATABASES = {
@@ -16,9 +22,9 @@ DATABASES = {
         },
     }
 }
-INSTALLED_APPS = ["journal"]
-MIDDLEWARE = ["journal.views.identify"]
-ROOT_URLCONF = "journal.urls"
+MEDIA_ROOT = os.environ.get("MEDIA_ROOT", "")
+MIDDLEWARE = ["cluster_health.middleware", *MIDDLEWARE]
+ROOT_URLCONF = "scenario_urls"
 LOGGING = {
     "version": 1,
     "disable_existing_loggers": False,

@@ -1,13 +1,13 @@
 import sys
 
-import numbered_files
-from django.core.cache import cache
+from django.core.cache import caches
 from django.core.files.base import ContentFile
 from django.core.files.storage import default_storage
 from django.db import connection
 from django.http import JsonResponse
 from django.urls import include, path
-from service_tasks import NAME, record, remember
+from retrying import record
+from service_tasks import NAME, remember
 
 
 def store(_request, key):
@@ -18,7 +18,7 @@ def store(_request, key):
 
 def stored(_request, key):
     url = default_storage.url(key) if default_storage.exists(key) else None
-    return JsonResponse({"cached": cache.get(key), "url": url, "python": sys.version_info.minor})
+    return JsonResponse({"cached": caches["shared"].get(key), "url": url, "python": sys.version_info.minor})
 
 
 def enqueue(_request, number):
@@ -35,7 +35,6 @@ urlpatterns = [
     path("store/<key>", store),
     path("stored/<key>", stored),
     path("jobs/<int:number>", enqueue),
-    path("files/<int:number>", numbered_files.file),
     path("slow", slow),
     path("", include("journal.urls")),
 ]

@@ -1,7 +1,7 @@
 from django.http import JsonResponse
 from django.urls import path
 from django.views.decorators.http import require_POST
-from journal import tasks, views
+from journal import tasks, urls
 from journal.celery import send
 
 
@@ -11,10 +11,4 @@ def enqueue(_request, number):
     return JsonResponse({"confirmed": number})
 
 
-urlpatterns = [
-    path("", views.index),
-    path("health", views.health),
-    path("rows", views.rows),
-    path("rows/<int:number>", views.insert),
-    path("jobs/<int:number>", enqueue),
-]
+urlpatterns = [path("jobs/<int:number>", enqueue), *urls.urlpatterns]

@@ -1,8 +1,8 @@
 import time
 
 from django.db import OperationalError, connection
+from entries.models import Row
 from journal.celery import app
-from journal.models import Row
 
 
 @app.task
@@ -13,6 +13,6 @@ def record(number):
             Row.objects.create(number=-number)
         except OperationalError:
             connection.close()
-            time.sleep(1)  # between attempts
+            time.sleep(1)  # retrying at once would flood the new primary with logins
         else:
             return

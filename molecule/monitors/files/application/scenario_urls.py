@@ -2,7 +2,7 @@ from django.db import connection
 from django.http import JsonResponse
 from django.urls import path
 from django.views.decorators.http import require_POST
-from journal import job_urls, tasks
+from journal import tasks, urls
 from journal.celery import send
 
 
@@ -17,14 +17,15 @@ def slow_query(_request):
 
 
 @require_POST
-def enqueue_failing(_request, number):
-    send(tasks.fail, number)
+def enqueue(_request, number, task):
+    send(task, number)
     return JsonResponse({"confirmed": number})
 
 
 urlpatterns = [
-    *job_urls.urlpatterns,
     path("fail", fail),
     path("slow-query", slow_query),
-    path("failing-jobs/<int:number>", enqueue_failing),
+    path("jobs/<int:number>", enqueue, {"task": tasks.record}),
+    path("failing-jobs/<int:number>", enqueue, {"task": tasks.fail}),
+    *urls.urlpatterns,
 ]

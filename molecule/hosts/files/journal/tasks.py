@@ -1,0 +1,1 @@
+from retrying import record as record
