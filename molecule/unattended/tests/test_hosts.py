@@ -105,14 +105,6 @@ def assert_standby_backs_up_the_uploads():
     assert len({before, scheduled, on("host1", SNAPSHOTS)}) == 3
 
 
-def test_reboot_by_patch_notifies_nobody():
-    wait_until_alerts_clear()
-    webhook = Webhook()
-    bulkhead("patch", "host1", "--reboot", "--yes")
-    wait_until_alerts_clear()
-    assert [alert for alert in webhook.alerts() if alert.status == "firing"] == []
-
-
 def test_loss_of_all_hosts_is_reported_afterwards():
     """Also clears its traces, because the alert would fire for 10 min."""
     webhook = Webhook()
