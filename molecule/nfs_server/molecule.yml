@@ -1,4 +1,4 @@
 ---
-# One filer and two hosts that may mount from it, each with its own kernel.
+# One filer and a host that may mount from it, each with its own kernel.
 scenario:
   name: nfs_server

@@ -10,7 +10,6 @@ all:
     app_servers:
       hosts:
         app1: {ansible_host: 198.18.19.21}
-        app2: {ansible_host: 198.18.19.22}
   vars:
     lab_name: bulkhead-nfs-server
     lab_network: 198.18.19.0/24

@@ -1,4 +1,4 @@
-"""The filer and its clients, restored after each test."""
+"""The filer and its client, restored after each test."""
 
 from collections.abc import Iterator
 
@@ -17,11 +17,6 @@ def filer() -> Node:
 @pytest.fixture(scope="session")
 def client() -> Node:
     return Node(LAB, "app1", "198.18.19.21")
-
-
-@pytest.fixture(scope="session")
-def other_client() -> Node:
-    return Node(LAB, "app2", "198.18.19.22")
 
 
 @pytest.fixture
