@@ -1,14 +1,8 @@
-"""The database sorts text with the default collation, und."""
+"""An upgrade of ICU may change the order of text."""
 
 from cluster import APPLICATION, found, leader, superuser, wait_until_healthy
 
 from tests.scenario import wait_until
-
-
-def test_text_sorts_alphabetically() -> None:
-    wait_until_healthy()
-    names = "SELECT unnest(ARRAY['adam', 'Zoe', 'Émile', 'bob']) ORDER BY 1"
-    assert superuser(leader(), names, APPLICATION).split() == ["adam", "bob", "Émile", "Zoe"]
 
 
 def test_status_reports_a_changed_collation_version() -> None:

@@ -5,7 +5,6 @@ import json
 import subprocess
 import sys
 
-import pytest
 from cluster import (
     MEMBERS,
     ask,
@@ -47,12 +46,12 @@ def test_reinit_reclones_a_standby() -> None:
 
 
 @only_long
-@pytest.mark.parametrize("options", [[], ["--no-reboot"]], ids=["reboot", "restart"])
-def test_all_members_are_upgraded_while_a_client_writes(options: list[str]) -> None:
+def test_all_members_are_upgraded_while_a_client_writes() -> None:
+    """The scenario `monitors` reboots them."""
     wait_until_healthy()
     old, before = leader(), started()
     with numbering("patch") as numbers:
-        bulkhead("db.patch", *options)
+        bulkhead("db.patch", "--no-reboot")
     after = started()
     assert all(after[member] > before[member] for member in MEMBERS)
     assert max(after, key=after.__getitem__) == old  # the old primary restarted last
