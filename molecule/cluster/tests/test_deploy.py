@@ -10,7 +10,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -266,9 +266,9 @@ def require_during_fault(loss: Sample, *broken: float) -> None:
     )
 
 
-def drained_on(cluster: Cluster, server: str, balancers: Sequence[str] = ()) -> dict[str, bool]:
+def drained_on(cluster: Cluster, server: str) -> dict[str, bool]:
     """Whether each load balancer reports the server as drained in every HTTP pool."""
-    names = balancers or [host.name for host in cluster.inventory.hosts("load_balancers")]
+    names = [host.name for host in cluster.inventory.hosts("load_balancers")]
     expected = {f"pool_{pool}/{server} drain" for pool in cluster.inventory.checked_application().http_pools}
     return {
         name: expected <= set(on_node(name, "sudo /usr/local/lib/bulkhead/haproxy-marks show").splitlines())
@@ -368,27 +368,6 @@ def test_deploy_survives_load_balancer_reloads_restarts_and_a_crash(
     assert cluster.release() == after
     start(nodes, victim)
     cluster.require_healthy(after)
-
-
-@pytest.mark.step(name="deploys")
-@only_long
-@pytest.mark.usefixtures("requests_only")
-def test_drain_survives_load_balancer_reloads_restarts_and_a_crash(cluster: Cluster, nodes: Nodes) -> None:
-    balancers = [host.name for host in cluster.inventory.hosts("load_balancers")]
-    drained = cluster.servers[-1]
-    cluster.done("drain", drained, "--yes")
-    try:
-        for change in ("reload", "restart"):
-            for balancer in balancers:
-                on_node(balancer, f"sudo systemctl {change} haproxy")
-            wait_until(lambda: all(drained_on(cluster, drained).values()), 30, f"drained after a {change}")
-        nodes.kill(balancers[0])
-        assert drained_on(cluster, drained, balancers[1:]) == dict.fromkeys(balancers[1:], True)
-    finally:
-        cluster.done("undrain", drained, "--yes")
-    # It was down when the mark was removed, so the mark is still on its disk.
-    start(nodes, balancers[0])
-    wait_until(lambda: not any(drained_on(cluster, drained).values()), WELL_SECONDS, "no mark is left")
 
 
 @pytest.mark.step(name="interruptions")

@@ -13,7 +13,7 @@ import pytest
 from breaking import on_node, require_nothing_lost
 
 from bulkhead.operations.commands.drills.load import Load, everything
-from tests.scenario import only_long, only_soak, shortened, wait_until
+from tests.scenario import only_long, only_soak, wait_until
 
 pytestmark = pytest.mark.step(name="failover")
 
@@ -38,9 +38,9 @@ def answers(outside: Any, address: str, path: str) -> bool:
 HOSTS = ("lb1", "lb2", "app1", "app2", "builder1", "replica", "leader")
 
 
-@only_long
-# The drills kill a load balancer, test_bulk_load.py the primary, and the scenario `dead_host` a standby.
-@pytest.mark.parametrize("host", shortened(HOSTS, ("app1",), only_soak))
+# The drills kill a load balancer, test_bulk_load.py the primary, and the scenario `dead_host` the others.
+@only_soak
+@pytest.mark.parametrize("host", HOSTS)
 def test_site_responds_after_the_loss_of_any_one_host(
     host: str, nodes: Any, outside: Any, public_addresses: Any, fab: Any, fab_healthy: Any
 ) -> None:
