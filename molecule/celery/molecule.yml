@@ -3,3 +3,4 @@
 # it, etcd with a single member, and the builder.
 scenario:
   name: celery
+  test_sequence: [create, prepare, converge, verify, destroy]

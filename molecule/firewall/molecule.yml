@@ -3,3 +3,4 @@
 # services. This machine is the client from outside.
 scenario:
   name: firewall
+  test_sequence: [create, prepare, converge, verify, destroy]

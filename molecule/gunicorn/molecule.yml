@@ -3,3 +3,4 @@
 # keep-alive connections while a release is switched.
 scenario:
   name: gunicorn
+  test_sequence: [create, prepare, converge, verify, destroy]

@@ -3,6 +3,7 @@
 # controller one that it does not.
 scenario:
   name: postgres
+  test_sequence: [create, prepare, converge, verify, destroy]
 verifier:
   additional_files_or_dirs:
     - ../../../tests/infra/test_postgres.py

@@ -3,3 +3,4 @@
 # the builder, the role's HAProxy and the real clients.
 scenario:
   name: repository_ssh
+  test_sequence: [create, prepare, converge, verify, destroy]

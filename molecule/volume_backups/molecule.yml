@@ -3,3 +3,4 @@
 # backups.
 scenario:
   name: volume_backups
+  test_sequence: [create, converge, verify, destroy]
