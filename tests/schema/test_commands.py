@@ -1,10 +1,13 @@
 """Migrate commands that fail, that are the application's own, or that an operator runs."""
 
 import datetime
+import json
 import re
 
 import pytest
 
+from bulkhead.node.database_restore.ids import SESSION
+from bulkhead.node.databases import sequences
 from bulkhead.node.errors import Refusal
 from bulkhead.node.schema.plan import LIVE, PAUSE, READY, UNKNOWN
 from tests.scenario import only_long
@@ -203,3 +206,21 @@ def test_unreachable_database_is_an_error(project):
     project.configure(DATABASE_NAME="missing")
     with pytest.raises(Refusal):
         project.analyse("r0")
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+def test_table_that_a_restore_has_undone_reuses_no_id(project, by_hand):
+    database = project.database
+    database.sql("CREATE TABLE shop_order (id serial); SELECT setval('shop_order_id_seq', 1042)")
+    last_values = json.loads(database.sql(SESSION + sequences.READ, "postgres")[0])
+    database.sql(f"DROP TABLE shop_order; {SESSION} {sequences.advance(last_values, 0)}", "postgres")
+
+    release = project.release('Model("Order"), RunSQL("INSERT INTO shop_order DEFAULT VALUES")')
+    if by_hand:
+        project.switch(release)
+        project.manage("migrate")
+    else:
+        project.deploy(release)
+
+    database.sql("INSERT INTO shop_order DEFAULT VALUES")
+    assert database.sql("SELECT id FROM shop_order ORDER BY id") == ["1043", "1044"]

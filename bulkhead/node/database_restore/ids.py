@@ -50,6 +50,6 @@ def advance(place: Place, order: RestoreOrder) -> None:
         psql(place, place.socket, file=str(script), database=name)
 
 
-def _kept(place: Place, id: str) -> dict[str, dict[str, int | None]] | None:
+def _kept(place: Place, id: str) -> dict[str, dict[str, object]] | None:
     file = place.work / FILE
     return json.loads(file.read_text()).get(id) if file.exists() else None

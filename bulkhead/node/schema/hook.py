@@ -14,6 +14,7 @@ from typing import Any
 
 from django.db import DEFAULT_DB_ALIAS, connections, transaction
 
+from bulkhead.node.databases import sequences
 from bulkhead.node.errors import Refusal
 from bulkhead.node.schema import gate, locks, reversal
 from bulkhead.node.schema.analysis import Analysis
@@ -27,6 +28,7 @@ from bulkhead.node.schema.record import DATA, MIGRATION, Change, Record
 from bulkhead.node.schema.shape import shapes
 
 STRANGER_SECONDS = 60  # background work has stopped meanwhile
+DDL = re.compile(r"\b(CREATE|ALTER)\b", re.IGNORECASE)
 NOW = """SELECT to_char(clock_timestamp() AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')"""
 
 
@@ -35,12 +37,36 @@ def install(executor_class: Any) -> None:
 
     def migrate(self: Any, targets: Any, plan: Any = None, *args: Any, **options: Any) -> Any:
         steps = self.migration_plan(targets) if plan is None else plan
+
+        def apply() -> Any:
+            with resuming_sequences(self.connection):
+                return original(self, targets, plan, *args, **options)
+
         try:
-            return run(self, steps, lambda: original(self, targets, plan, *args, **options))
+            return run(self, steps, apply)
         except Refusal as refusal:
             sys.exit(f"\nmigrate: {refusal}")
 
     executor_class.migrate = migrate
+
+
+@contextlib.contextmanager
+def resuming_sequences(connection: Any) -> Iterator[None]:
+    """A sequence that a restore has undone continues after its last value, before any row is inserted."""
+
+    def resume(execute: Callable[..., Any], sql: Any, *arguments: Any) -> Any:
+        result = execute(sql, *arguments)
+        if DDL.search(str(sql)):
+            query(connection, sequences.RESUME)
+        return result
+
+    setting = f"SELECT current_setting('{sequences.MISSING}', true)"
+    if connection.vendor != "postgresql" or not query(connection, setting)[0][0]:
+        yield
+        return
+    query(connection, sequences.RESUME)  # an earlier run may have been killed in between
+    with connection.execute_wrapper(resume):
+        yield
 
 
 def run(executor: Any, steps: Sequence[Any] | None, migrate: Callable[[], Any]) -> Any:

@@ -8,7 +8,7 @@ import pytest
 
 from bulkhead.node.database_restore import ids
 from bulkhead.node.database_restore.place import CLUSTER, NO_BACKUP, Place, RestoreOrder
-from bulkhead.node.databases.sequences import GAP, READ, advance
+from bulkhead.node.databases.sequences import GAP, READ, RESUME, advance
 from tests import loopback
 
 pytestmark = pytest.mark.real_programs
@@ -56,6 +56,30 @@ def test_next_value(sql, definition, restored, later, gap, expected):
     last_values = json.loads(sql(ids.SESSION + READ))
     sql(create + ids.SESSION + advance(last_values, gap))
     assert int(sql("SELECT nextval('s')")) == expected
+
+
+@pytest.mark.parametrize(
+    ("definition", "later", "expected"),
+    [
+        ("", "", 1043),
+        ("", "SELECT setval(oid, 2000) FROM pg_class WHERE relkind = 'S'", 2001),
+        ("START 1042", "", 1043),
+        ("START 5000", "", 5000),
+        ("MAXVALUE 100", "", 1),
+    ],
+)
+def test_missing_sequence_resumes_after_two_restores(sql, definition, later, expected):
+    def restore():
+        last_values = json.loads(sql(ids.SESSION + READ, "undone"))
+        sql("DROP DATABASE undone; CREATE DATABASE undone")
+        sql(ids.SESSION + advance(last_values, GAP), "undone")
+
+    sql("DROP DATABASE IF EXISTS undone; CREATE DATABASE undone")
+    sql(f"CREATE SEQUENCE {NAME} START 1042; SELECT nextval(oid) FROM pg_class WHERE relkind = 'S'", "undone")
+    restore()
+    restore()
+    sql(f"CREATE SEQUENCE {NAME} {definition}; {later}; {RESUME}", "undone")
+    assert int(sql("SELECT nextval(oid) FROM pg_class WHERE relkind = 'S'", "undone")) == expected
 
 
 def test_restore_continues_after_the_old_primary(options, sql, tmp_path, monkeypatch):
