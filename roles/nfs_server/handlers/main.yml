@@ -7,15 +7,17 @@
 
 # Clients wait during the restart, and then reclaim their locks.
 - name: Restart the NFS server
-  ansible.builtin.systemd_service:
-    name: nfs-server.service
-    state: restarted
+  bulkhead_rolling:
+    systemd_service:
+      name: nfs-server.service
+      state: restarted
   throttle: 1
   when: __nfs_server_was_running
 
 - name: Adjust DRBD
-  ansible.builtin.command:
-    argv: [drbdadm, adjust, "{{ nfs_server_volumes[0].id }}"]
+  bulkhead_rolling:
+    command:
+      argv: [drbdadm, adjust, "{{ nfs_server_volumes[0].id }}"]
   changed_when: true
   throttle: 1
   when: not __nfs_server_bare and __nfs_server_drbd_start is not changed

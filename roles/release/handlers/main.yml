@@ -45,9 +45,10 @@
   when: not ansible_check_mode
 
 - name: Restart the sockets
-  ansible.builtin.command:
-    cmd: /usr/local/lib/bulkhead/release{{ release_suffix }} restart
-    removes: /usr/local/lib/bulkhead/release{{ release_suffix }}   # missing if the first run failed early
+  bulkhead_rolling:
+    command:
+      cmd: /usr/local/lib/bulkhead/release{{ release_suffix }} restart
+      removes: /usr/local/lib/bulkhead/release{{ release_suffix }}   # missing if the first run failed early
   throttle: 1
   register: __release_restarted
   changed_when: "'restarted' in __release_restarted.stdout"
@@ -60,9 +61,10 @@
   notify: application settings changed
 
 - name: Reload the application
-  ansible.builtin.command:
-    cmd: /usr/local/lib/bulkhead/release{{ release_suffix }} reload
-    removes: /usr/local/lib/bulkhead/release{{ release_suffix }}   # missing if the first run failed early
+  bulkhead_rolling:
+    command:
+      cmd: /usr/local/lib/bulkhead/release{{ release_suffix }} reload
+      removes: /usr/local/lib/bulkhead/release{{ release_suffix }}   # missing if the first run failed early
   throttle: 1
   listen: application settings changed
   register: __release_reloaded

@@ -9,18 +9,20 @@
   when: not __repository_ssh_bare and __repository_ssh_socket_start is not changed
 
 - name: Restart the repositories' sshd
-  ansible.builtin.systemd_service:
-    name: repository-sshd.service
-    state: restarted
-    daemon_reload: true
+  bulkhead_rolling:
+    systemd_service:
+      name: repository-sshd.service
+      state: restarted
+      daemon_reload: true
   throttle: 1
   register: __repository_ssh_restart
   when: not __repository_ssh_bare and __repository_ssh_start is not changed
 
 - name: Reload the repositories' sshd
-  ansible.builtin.systemd_service:
-    name: repository-sshd.service
-    state: reloaded
+  bulkhead_rolling:
+    systemd_service:
+      name: repository-sshd.service
+      state: reloaded
   throttle: 1
   when: >-
     not __repository_ssh_bare and __repository_ssh_start is not changed
