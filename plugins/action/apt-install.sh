@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs on a host for bulkhead_packages: apt-install.sh POLICY PACKAGE...
 # POLICY is the exit code of policy-rc.d meanwhile. If it is empty, the host's own policy applies.
+# With BULKHEAD_UPGRADE set, it also upgrades those of the packages that are installed.
 set -eu
 export DEBIAN_FRONTEND=noninteractive BULKHEAD_POLICY="$1"
 shift
@@ -14,7 +15,8 @@ restore_policy() {
 
 install() {
     apt-get install -qq --no-install-recommends --no-upgrade -o DPkg::Lock::Timeout=60 \
-        -o DPkg::Options::=--force-confdef -o DPkg::Options::=--force-confold "$@"
+        -o DPkg::Options::=--force-confdef -o DPkg::Options::=--force-confold \
+        ${BULKHEAD_UPGRADE:+--upgrade --no-remove} "$@"
 }
 
 # After a power failure, apt refuses to work until dpkg has finished, and partly unpacked packages are replaced.

@@ -38,8 +38,8 @@ base_kernel_settings_extra: {}
 # Daily security updates, except for the packages below.
 base_unattended_security_updates: true
 
-# Packages that are never updated automatically, because their services would restart on all hosts at about the same
-# time.
+# Packages that the daily update leaves out, because their services would restart on all hosts at about the same time.
+# HAProxy and nginx are updated weekly instead, on one host at a time and without a restart.
 base_never_unattended:
   - erlang-
   - etcd-

@@ -88,7 +88,7 @@ argument_specs:
         default:
           [erlang-, etcd-, haproxy, keepalived, nfs-, nftables, nginx, patroni, pgbackrest, pgbouncer, postgresql-,
            rabbitmq-, restic-rest-server, rpcbind, valkey]
-        description: Prefixes of packages that are never updated automatically.
+        description: Prefixes of packages that the daily update leaves out.
       base_disk_reserve_megabytes:
         type: int
         default: 1536

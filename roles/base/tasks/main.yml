@@ -17,6 +17,9 @@
 - name: Disk budget
   ansible.builtin.import_tasks: disk.yml
 
+- name: Proxy updates
+  ansible.builtin.import_tasks: proxy_update.yml
+
 - name: Additional applications
   ansible.builtin.import_tasks: applications.yml
   when: __base_application_commands | length > 0

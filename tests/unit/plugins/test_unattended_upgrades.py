@@ -1,5 +1,6 @@
 """What apt makes of role base's settings for unattended upgrades."""
 
+import re
 import subprocess
 
 import jinja2
@@ -26,3 +27,12 @@ def test_only_the_security_archive_is_allowed(tmp_path):
     ]
     (origin,) = subprocess.check_output(command, text=True).split()
     assert origin.endswith("-security,label=Debian-Security")
+
+
+@pytest.mark.parametrize("count", [1, 3, 7, 200])
+def test_hosts_update_their_proxies_at_different_times(count):
+    template = jinja2.Template((FILES / "roles/base/templates/bulkhead-proxy-update.timer.j2").read_text())
+    hosts = [f"host{number}" for number in range(count)]
+    units = (template.render(base_hosts=hosts, inventory_hostname=host) for host in hosts)
+    turns = {re.findall(r"(?m)^OnCalendar=(\w{3}) (\d\d:\d\d) UTC$", unit)[0] for unit in units}
+    assert (len(turns), len({day for day, _ in turns})) == (count, min(count, 7))
