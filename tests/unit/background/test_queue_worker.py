@@ -34,3 +34,17 @@ def test_signal_wakes_an_idle_worker(monkeypatch: pytest.MonkeyPatch) -> None:
     finally:
         os.close(signal.set_wakeup_fd(-1))
         signal.signal(signal.SIGUSR1, before)
+
+
+@pytest.mark.parametrize(
+    ("sender", "exitcode", "expected"),
+    [(None, 3, 3), ("celery@host", 3, 3), ("celery@host", None, 0), (SimpleNamespace(exitcode=1), None, 1)],
+)
+def test_process_exits_with_its_code_whatever_the_signals_sender(
+    monkeypatch: pytest.MonkeyPatch, sender: object, exitcode: int | None, expected: int
+) -> None:
+    codes: list[int] = []
+    monkeypatch.setattr(os, "_exit", codes.append)
+    sent = SimpleNamespace(connect=lambda receiver, **_: receiver(sender=sender, exitcode=exitcode))
+    queue_worker.leave_at_once(SimpleNamespace(worker_process_shutdown=sent, worker_shutdown=sent))
+    assert codes == [expected, expected]
