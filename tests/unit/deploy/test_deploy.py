@@ -10,6 +10,7 @@ from rollout_fakes import NEW, OLD
 from bulkhead.errors import FailedError, LostError, PartialError, RefusedError
 from bulkhead.node.waiting import poll_until
 from bulkhead.operations.commands.deploy import rollout
+from bulkhead.operations.tiers import certificates
 from bulkhead.operations.tiers.application.cluster import DeployCluster
 from tests.unit.deploy.simulated_hosts import FIX, THREE, Cluster, commands
 
@@ -448,3 +449,9 @@ def test_advice_after_an_interrupted_change_of_settings_ships_no_code(new_cluste
         assert cluster.runs_only(OLD)
         assert not any(greetings(cluster))
         assert not cluster.status_hint()
+
+
+def test_failed_renewal_of_certificates_is_an_error_and_the_release_stays(cluster, monkeypatch):
+    monkeypatch.setattr(certificates, "renew", lambda *_: False)
+    assert isinstance(cluster.fails("deploy", 4), PartialError)
+    assert cluster.runs_only(NEW)
