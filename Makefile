@@ -69,7 +69,6 @@ soak: env image ## Test with many rounds and seeds, large sizes, and a virtual m
 .PHONY: docs
 docs: env ## Generate the reference pages of the manual
 	@.venv/bin/python scripts/role-reference
-	@.venv/bin/python scripts/status-codes
 	.venv/bin/python scripts/application_reference.py
 	.venv/bin/python scripts/tier_reference.py
 	.venv/bin/python scripts/alert_reference.py

@@ -1,4 +1,4 @@
-"""Writes the tables and runbooks of docs/alerts.md from the alerting rules and bulkhead/node/metrics."""
+"""Writes the runbooks and codes of docs/alerts.md from the alerting rules and bulkhead/status/codes.py."""
 
 import re
 import sys
@@ -14,6 +14,9 @@ ROOT = Path(__file__).resolve().parents[1]
 RULES = ROOT / "roles/monitor/files/rules"
 PAGE = ROOT / "docs/alerts.md"
 MARK = "<!-- `make docs` writes the rest of this page. -->\n"
+OTHER_CODES = """\
+These findings have no alert of their own. Follow the finding's hint, or the runbook of the alert that covers it. Some
+findings about volumes appear only in `bulkhead volumes`."""
 
 # Collecting, scraping, evaluating and grouping.
 PIPELINE_SECONDS = 120
@@ -98,29 +101,37 @@ def _duration(seconds: int) -> str:
     return f"{hours} h {rest / 60:g} min" if hours else f"{rest / 60:g} min"
 
 
-def _split(alert: Alert) -> list[str]:
-    """The description's first sentence is the condition, and the rest is the runbook."""
-    return re.split(r"(?<=\.) ", alert.annotations["description"], maxsplit=1)
+def _runbook(alert: Alert) -> str:
+    text = alert.annotations["description"]
+    if alert.codes:
+        severity = alert.labels["severity"] + ", suppressed" * alert.is_suppressed
+        text = f"`{alert.codes[0]}` ({severity}, within {_duration(alert.stated_seconds)}). {text}"
+    if alert.command != "bulkhead status":
+        text += f" Command: `{alert.command}`."
+    return f"\n### {alert.name}\n\n{textwrap.fill(text, 120, break_on_hyphens=False)}\n"
+
+
+def _code_rows() -> Iterator[str]:
+    """The codes that head no runbook, with links to the alerts that cover them."""
+    from bulkhead.status.codes import Code
+
+    in_runbooks = {(alert.labels.get("code"), alert.labels["severity"]) for alert in alerts().values()}
+    for code in Code:
+        if (code.name, code.severity) not in in_runbooks:
+            names = [alert.name for alert in alerts().values() if code.name in alert.codes]
+            links = ", ".join(f"[{name}](#{name.lower()})" for name in names)
+            meaning = f"{code.meaning}. {links}".rstrip()
+            yield f"| `{code.name}` | {code.severity} | {meaning} |\n"
 
 
 def _sections() -> Iterator[str]:
-    from bulkhead.node.metrics.gauges import GAUGES, PREFIX
-
-    ordered = sorted(alerts().values(), key=lambda alert: list(TITLES).index(alert.file))
+    files = {alert.file for alert in alerts().values()}
+    assert files == TITLES.keys(), files ^ TITLES.keys()
     for file, title in TITLES.items():
-        yield f"\n## {title}\n\n| alert | severity | condition | within | command |\n{'| --- ' * 5}|\n"
-        for alert in (alert for alert in ordered if alert.file == file):
-            link = f"[{alert.name}](#{alert.name.lower()})"
-            severity = alert.labels["severity"] + " (suppressed)" * alert.is_suppressed
-            within = _duration(alert.stated_seconds) if alert.codes else ""
-            yield f"| {link} | {severity} | {_split(alert)[0][:-1]} | {within} | `{alert.command}` |\n"
-    yield "\n## Runbooks\n"
-    for alert in ordered:
-        codes = ", ".join(f"`{code}`" for code in alert.codes)
-        text = alert.annotations["description"] + (f" Code{'s' * (',' in codes)}: {codes}." if codes else "")
-        yield f"\n### {alert.name}\n\n{textwrap.fill(text, 120, break_on_hyphens=False)}\n"
-    yield "\n## Metrics of bulkhead-metrics.service\n\n| gauge | meaning |\n| --- | --- |\n"
-    yield from (f"| `{PREFIX}{name}` | {meaning[:-1]} |\n" for name, meaning in GAUGES.items())
+        yield f"\n## {title}\n"
+        yield from (_runbook(alert) for alert in alerts().values() if alert.file == file)
+    yield f"\n## Codes\n\n{OTHER_CODES}\n\n| code | severity | meaning, and runbook |\n{'| --- ' * 3}|\n"
+    yield from _code_rows()
 
 
 def page() -> str:

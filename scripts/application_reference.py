@@ -70,16 +70,16 @@ def _table(schema: dict[str, Any]) -> str:
     lines = ["| field | value | description |", "| --- | --- | --- |"]
     # Required fields first.
     for name, field in sorted(schema["properties"].items(), key=lambda item: item[0] not in required):
-        need = "" if name in required else _optional(field)
+        need = ", **required**" if name in required else _default(field)
         lines.append(f"| `{name}` | {_kind(field)}{need} | {field.get('description', '')} |")
     return "\n".join(lines) + "\n"
 
 
-def _optional(field: dict[str, Any]) -> str:
+def _default(field: dict[str, Any]) -> str:
     """The field's default, if it is one value and the description does not explain it."""
     default = field.get("default")
     if default in (None, []) or "Default:" in field.get("description", ""):
-        return " (optional)"
+        return ""
     return f", default `{str(default).lower() if isinstance(default, bool) else default}`"
 
 
@@ -98,14 +98,14 @@ def _kind(field: dict[str, Any]) -> str:
         case "array":
             return f"list of {_kind(field['items'])}"
         case "object":
-            return f"map of names to {_kind(field['additionalProperties'])}"
+            return f"map of {_kind(field['additionalProperties'])}"
         case "integer":
             low, high = field.get("minimum"), field.get("maximum")
-            return f"integer, {low} to {high}" if high else f"integer, from {low}"
+            return f"{low} to {high}" if high else f"integer from {low}" if low > 1 else "integer"
         case "number":
             return "number"
         case "boolean":
-            return "`true` or `false`"
+            return "boolean"
         case _:
             return "string"
 

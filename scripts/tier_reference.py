@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generates the table of tiers and ports in docs/security.md from bulkhead/config/tiers.py.
+"""Generates the table of tiers and ports in docs/ports.md from bulkhead/config/tiers.py.
 
 scripts/tier_reference.py            writes the table
 scripts/tier_reference.py --check    only checks whether it is current
@@ -13,7 +13,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from bulkhead.config.places import FILES
 from bulkhead.config.tiers import JOURNAL_PORT, NODE_METRICS, POOLS, TIERS, Port
 
-DOCUMENT = FILES / "docs/security.md"
+DOCUMENT = FILES / "docs/ports.md"
 BEGIN = "<!-- ports: written by scripts/tier_reference.py -->\n"
 END = "<!-- end of ports -->\n"
 PUBLIC = (
@@ -51,7 +51,7 @@ def main() -> int:
     if "--check" not in sys.argv[1:]:
         DOCUMENT.write_text(current, encoding="utf-8")
     elif text != current:
-        print("docs/security.md is not current. Run `make docs`.", file=sys.stderr)
+        print("docs/ports.md is not current. Run `make docs`.", file=sys.stderr)
         return 1
     return 0
 

@@ -158,11 +158,11 @@ EXAMPLES = {
 def usage(command: str) -> str:
     """The command with its operands, such as `bulkhead drain HOST [OPTIONS]`."""
     command = short_name(command)
-    operands, options = _arguments(command)
+    operands, options = operands_and_options(command)
     parts = [
-        f"[{_placeholder(command, operand)}]"
+        f"[{placeholder(command, operand)}]"
         if operand.name == namespace[command].optional_operand
-        else _placeholder(command, operand)
+        else placeholder(command, operand)
         for operand in operands
     ]
     if options:
@@ -173,9 +173,9 @@ def usage(command: str) -> str:
 
 def command_help(command: str) -> str:
     command = short_name(command)
-    operands, options = _arguments(command)
+    operands, options = operands_and_options(command)
     tables = {
-        "Operands": [(_placeholder(command, operand), operand.help) for operand in operands],
+        "Operands": [(placeholder(command, operand), operand.help) for operand in operands],
         "Options": [(_flags(command, option), option.help) for option in options],
     }
     width = max((len(label) for rows in tables.values() for label, _ in rows), default=0)
@@ -190,7 +190,7 @@ def command_help(command: str) -> str:
     return "\n\n".join(sections)
 
 
-def _arguments(command: str) -> tuple[list[Any], list[Any]]:
+def operands_and_options(command: str) -> tuple[list[Any], list[Any]]:
     """The command's operands, in order, and its options."""
     task = namespace[command]
     arguments = {argument.name: argument for argument in task.get_arguments()}
@@ -198,14 +198,14 @@ def _arguments(command: str) -> tuple[list[Any], list[Any]]:
     return operands, list(arguments.values())
 
 
-def _placeholder(command: str, argument: Any) -> str:
+def placeholder(command: str, argument: Any) -> str:
     name: str = argument.names[0]
     return COMMAND_PLACEHOLDERS.get((command, name)) or PLACEHOLDERS.get(name, name.upper())
 
 
 def _flags(command: str, option: Any) -> str:
     short = "".join(f"-{letter}, " for letter in option.nicknames if letter not in UNUSABLE_FLAGS)
-    value = f" {_placeholder(command, option)}" if option.takes_value else ""
+    value = f" {placeholder(command, option)}" if option.takes_value else ""
     return f"{short:4}--{option.names[0]}{value}"
 
 

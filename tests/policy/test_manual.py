@@ -22,6 +22,7 @@ DOCS = ROOT / "docs"
 FENCED = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 # Not `/etc/bulkhead` or `inet bulkhead_firewall`. It ends at a comment, a pipe or the next command.
 INVOCATION = re.compile(r"(?:^ *(?:\$ )?|[;:&#] +)bulkhead +([^#|;&\n]+)", re.MULTILINE)
+REFERENCE = r"(docs|adr|bench/results)/[a-z0-9/-]+\.md(#[a-z0-9_-]+)?"
 # With the number of their values.
 GLOBAL_OPTIONS = {"--environment": 1, "--env": 1, "--print-completion-script": 1, "--version": 0}
 
@@ -90,7 +91,7 @@ def test_misspelt_commands_are_detected(text: str, unknown: list[str]) -> None:
 
 
 def test_documented_commands_and_options_exist() -> None:
-    pages = {*ROOT.glob("*.md"), *DOCS.rglob("*.md"), *ROOT.glob("examples/*/README.md")}
+    pages = {*ROOT.glob("*.md"), *DOCS.glob("*.md"), *ROOT.glob("adr/*.md"), *ROOT.glob("examples/*/*.md")}
     pages.remove(command_reference.PAGE)  # its usage lines are not shell commands
     mistakes = [
         f"{page.name}: bulkhead {line}"
@@ -108,7 +109,7 @@ def test_command_reference_is_current() -> None:
 def test_navigation_lists_every_page() -> None:
     navigation = tomllib.loads((ROOT / "zensical.toml").read_text())["project"]["nav"]
     listed = set(re.findall(r"[\w/-]+\.md", str(navigation)))
-    assert listed == {page.name for page in DOCS.glob("*.md")} | {"adr/README.md"}
+    assert listed == {page.name for page in DOCS.glob("*.md")}
 
 
 @cache
@@ -119,7 +120,7 @@ def anchors(page: Path) -> set[str]:
 
 def test_references_to_the_manual_resolve() -> None:
     """Messages, alerts, comments and the README name its pages and sections."""
-    search = ["git", "grep", "--untracked", "-IhoE", r"docs/[a-z0-9/-]+\.md(#[a-z0-9_-]+)?", "--", ":!tests"]
+    search = ["git", "grep", "--untracked", "-IhoE", REFERENCE, "--", ":!tests"]
     references = set(subprocess.check_output(search, cwd=ROOT, text=True).split())
     broken = []
     for reference in sorted(references):

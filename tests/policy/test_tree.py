@@ -9,6 +9,11 @@ import yaml
 from bulkhead.config.tiers import TIERS
 
 ROOT = Path(__file__).resolve().parents[2]
+PAGES = [
+    page
+    for directory in (".", "docs", "adr", "bench/results", "examples/*")
+    for page in ROOT.glob(f"{directory}/*.md")
+]
 
 
 def tracked() -> list[Path]:
@@ -74,7 +79,7 @@ def test_roles_and_templates_name_no_group() -> None:
 
 def test_documented_make_targets_exist() -> None:
     targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
-    for path in [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]:
+    for path in PAGES:
         for target in re.findall(r"`make ([a-z-]+)", path.read_text()):
             assert target in targets, f"{path.name} mentions `make {target}`"
 
@@ -93,7 +98,7 @@ def test_every_scenario_is_documented() -> None:
 
 
 def test_relative_links_resolve() -> None:
-    for path in [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]:
+    for path in PAGES:
         for link in re.findall(r"\]\((?!https?:)([^)#]+)", path.read_text()):
             assert (path.parent / link).exists(), f"{path.relative_to(ROOT)} links to {link}"
 

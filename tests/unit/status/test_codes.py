@@ -1,8 +1,6 @@
 """The catalogue of findings agrees with the code that reports them, the JSON output and the docs."""
 
 import re
-import subprocess
-import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -80,10 +78,9 @@ def test_host_in_two_tiers_is_reported_once(release: Release | None, expected: t
     assert codes(view(shared, facts(app2=replace(facts().nodes["app2"], release=release)))) == [expected]
 
 
-def test_docs_have_the_current_codes() -> None:
-    check = [sys.executable, ROOT / "scripts/status-codes", "--check"]
-    result = subprocess.run(check, capture_output=True, text=True, check=False)
-    assert result.returncode == 0, result.stderr
+def test_docs_name_every_code() -> None:
+    documented = set(re.findall(r"`(\w+)`", (ROOT / "docs/alerts.md").read_text()))
+    assert {code.name for code in Code} - documented == set(), "run `make docs`"
 
 
 def test_docs_name_every_json_key() -> None:
