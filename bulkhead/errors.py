@@ -1,4 +1,4 @@
-"""Errors that operators see, with their exit codes (docs/operations.md lists them)."""
+"""Errors that operators see, with their exit codes (docs/everyday.md#how-commands-work lists them)."""
 
 import re
 

@@ -214,7 +214,7 @@
     lab_status: "{{ hostvars['localhost'].lab_states[lab_container] | default('absent') }}"
     # lab/boot needs a cgroup namespace. It is the default with cgroups version 2; with 1, later podmans refuse it.
     lab_podman_version: "{{ lookup('ansible.builtin.pipe', 'podman --version').split() | last }}"
-    # podman's arguments for a host that shares the machine's kernel, and for one that boots its own (docs/adr/0018). In
+    # podman's arguments for a host that shares the machine's kernel, and for one that boots its own (adr/0018). In
     # a container, systemd treats the arguments of PID 1 as the kernel command line.
     lab_kinds:
       shared: >-

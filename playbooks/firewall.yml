@@ -1,5 +1,5 @@
 ---
-# Turns the hosts' firewall on or off, and updates its rules (docs/firewall.md).
+# Turns the hosts' firewall on or off, and updates its rules (docs/network.md#firewall).
 - name: Firewall
   hosts: all:!localhost
   vars: {independent_hosts: true}

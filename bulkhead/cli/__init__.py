@@ -1,4 +1,4 @@
-"""The command line: names and options only. docs/operations.md has the exit codes.
+"""The command line: names and options only. docs/everyday.md#how-commands-work has the exit codes.
 
 Commands import their modules lazily, so that `status` does not pay for the imports of `deploy`.
 """

@@ -58,7 +58,7 @@ def read(inventory: Inventory, runner: Runner, limit: int) -> Listing:
     if not inventory.hosts("brokers"):
         raise RefusedError(
             f"The inventory has no brokers ({inventory.sources}), so there are no dead letters.",
-            hint="To add brokers, see docs/brokers.md.",
+            hint="To add brokers, see docs/tuning.md#brokers.",
         )
     failures = []
     for host in inventory.hosts("brokers"):

@@ -1,4 +1,4 @@
-"""Logins that a rotation has replaced, and that services may still have (docs/passwords.md)."""
+"""Logins that a rotation has replaced, and that services may still have (docs/team.md#rotate-passwords)."""
 
 import re
 from collections.abc import Mapping

@@ -136,7 +136,7 @@ def _public_name(cluster: Cluster) -> Iterator[Problem]:
 
 
 def _in_cloud(cluster: Cluster) -> Iterator[Problem]:
-    """Load balancers need the IDs of the resources that route to their addresses (docs/aws-addresses.md)."""
+    """Load balancers need the IDs of the resources that route to their addresses (docs/aws.md)."""
     addresses = cluster.variable("virtual_addresses")
     if not isinstance(cluster.variable("cloud"), Mapping) or not isinstance(addresses, list):
         return

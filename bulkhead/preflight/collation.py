@@ -22,5 +22,5 @@ def warnings(cluster: Cluster) -> list[Problem]:
         message = f"{tag} is not the language of the country {tag.upper()}"
         hint = f"Did you mean {OF_COUNTRIES[tag]}? If not, add a region to the tag."
         return [Problem(cluster.at("collation"), message, tag, hint)]
-    hint = "Prefer `und`, with `db_collation` on single fields (docs/databases.md#sort-order)."
+    hint = "Prefer `und`, with `db_collation` on single fields (docs/tuning.md#sort-order)."
     return [Problem(cluster.at("collation"), f"{tag} {effect}", tag, hint) for effect in hazards(tag)]

@@ -31,7 +31,7 @@ def _driver(cluster: Cluster, provider: str) -> Iterator[tuple[str, str]]:
         try:
             project_script(provider, "its script")
         except ValueError as error:
-            yield str(error).rstrip("."), "See docs/dns.md."
+            yield str(error).rstrip("."), "See docs/network.md#dns-failover."
     elif provider not in DRIVERS:
         yield f"there is no driver {provider}", f"Use {', '.join(DRIVERS)}, or a path such as hooks/dns."
     elif isinstance(secrets, Mapping) and (

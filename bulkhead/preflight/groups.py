@@ -57,7 +57,7 @@ def _members(cluster: Cluster) -> list[Problem]:
 
 
 def _witnesses(cluster: Cluster) -> list[Problem]:
-    """Witnesses relay which load balancer owns an address (docs/adr/0022)."""
+    """Witnesses relay which load balancer owns an address (adr/0022)."""
     members = cluster.group("witnesses")
     where = f"group {cluster.group_name('witnesses')}"
     problems = [

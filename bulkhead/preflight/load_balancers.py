@@ -22,7 +22,7 @@ def check(cluster: Cluster) -> list[Problem]:
         problems += _listen_ports(cluster)
     if (script := cluster.variable("floating_ip_script")) and (not vips or cluster.variable("cloud")):
         message = "`cloud` moves the addresses already" if vips else "there is no virtual IP for it to move"
-        hint = "Remove it." if vips else "Add the floating IP to virtual_addresses (docs/floating-ips.md)."
+        hint = "Remove it." if vips else "Add the floating IP to virtual_addresses (docs/load-balancers.md)."
         problems.append(Problem(cluster.where("floating_ip_script", script), message, str(script), hint))
     return problems
 

@@ -19,11 +19,11 @@ def check(cluster: Cluster) -> Iterator[Problem]:
     media = cluster.variable("application").get("media") if cluster.application else None
     volume = stored_volume(media, cluster.variable("volumes"), cluster.variable("uploads_s3"), hosts)
     if media and volume and needs_directory(media):
-        hint = f"Add the volume {volume} to `volumes`, or see docs/uploads.md, What does not work."
+        hint = f"Add the volume {volume} to `volumes`, or see docs/files.md, What does not work."
         if cluster.whole:
             hint = (
                 "Only the first application can have a volume. If production does not use the directory, "
-                "remove that field from `media` (docs/uploads.md, What does not work)."
+                "remove that field from `media` (docs/files.md, What does not work)."
             )
         yield Problem(
             cluster.at("media"),

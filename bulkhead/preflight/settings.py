@@ -39,7 +39,7 @@ def check(cluster: Cluster) -> Iterator[Problem]:
                 cluster.at("aliases", alias),
                 f"there is no setting {name}",
                 name,
-                f"Did you mean {similar[0]}?" if similar else "docs/settings.md has the names.",
+                f"Did you mean {similar[0]}?" if similar else "docs/application.md#settings has the names.",
             )
 
 

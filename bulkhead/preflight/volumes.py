@@ -75,7 +75,7 @@ def _local(cluster: Cluster) -> Iterator[Problem]:
                 cluster.within("volumes", index),
                 f"the volume {volume.id} is on one host's disk, but {listed(hosts)} run the application",
                 volume.id,
-                "First move its files to the object store (docs/uploads.md), a bucket or a shared mount.",
+                "First move its files to the object store (docs/files.md), a bucket or a shared mount.",
             )
 
 

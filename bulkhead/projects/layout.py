@@ -11,7 +11,7 @@ from bulkhead.config.capacity import memory, sizes
 from bulkhead.config.description.defaults import completed
 
 HOST_COUNTS = (1, 3)
-SITE_LOGIN = "site_login: {user: team}  # visitors need the secret site_password (docs/staging.md)"
+SITE_LOGIN = "site_login: {user: team}  # needs the secret site_password (docs/several-applications.md)"
 # An optional tier, and the fields of a description that need it.
 NEEDED_FOR = {
     "workers": ("queues", "beat", "processes", "timers"),

@@ -19,7 +19,7 @@ def see(select: Select | None = None) -> View:
 
 
 def run(*, as_json: bool = False, select: Select | None = None) -> int:
-    """Shows the cluster; returns the exit code for its health (docs/operations.md)."""
+    """Shows the cluster; returns the exit code for its health (docs/everyday.md#how-commands-work)."""
     report = see(select)
     if as_json:
         print(json.dumps(report.data(), indent=2))

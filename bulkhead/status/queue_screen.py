@@ -76,7 +76,7 @@ def see(inventory: Inventory, connections: Connections) -> View:
     if not inventory.hosts("brokers"):
         raise RefusedError(
             f"The inventory has no brokers ({inventory.sources}), so there are no queues.",
-            hint="To add brokers, see docs/brokers.md.",
+            hint="To add brokers, see docs/tuning.md#brokers.",
         )
     started = time.monotonic()
     nodes = probe_hosts(inventory, connections, list(targets.values()))
@@ -84,7 +84,7 @@ def see(inventory: Inventory, connections: Connections) -> View:
 
 
 def run(*, as_json: bool = False, select: Select | None = None) -> int:
-    """Shows the queues; returns the exit code for their health (docs/operations.md)."""
+    """Shows the queues; returns the exit code for their health (docs/everyday.md#how-commands-work)."""
     with cluster(select) as (inventory, connections):
         report = see(inventory, connections)
     if as_json:

@@ -1,6 +1,6 @@
 ---
 # `make up VOLUMES=yes` adds this to the lab: filers, and separate kernels for all hosts that export or mount volumes
-# (docs/adr/0024).
+# (adr/0024).
 all:
   children:
     filers:

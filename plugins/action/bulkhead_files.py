@@ -2,7 +2,7 @@
 
 Each task costs a process on the controller for each host, even without changes, so a role should write all
 its files in one. The controller renders the templates, as `ansible.builtin.template` does, and one call of
-`node_files` (plugins/modules) writes the differences. docs/adr/0015 has the reasons.
+`node_files` (plugins/modules) writes the differences. adr/0015 has the reasons.
 
     files  a list of entries, which may contain lists
 

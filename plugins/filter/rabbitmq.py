@@ -34,7 +34,7 @@ def rabbitmq_refusals(cookie: Mapping[str, Any], was_part_of: str, cluster: str,
                 f"{host}: {path} has mode {mode} and owner {owner}, but only rabbitmq may read it: it gives "
                 "full access to the brokers. If no one else could have read it, run "
                 f"`chown rabbitmq:rabbitmq {path} && chmod 0400 {path}` there. "
-                "Otherwise change the cookie: docs/brokers.md, Members."
+                "Otherwise change the cookie: docs/tuning.md, Members."
             )
     return refusals
 

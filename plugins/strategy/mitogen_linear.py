@@ -46,7 +46,7 @@ Connection = ansible_mitogen.connection.Connection
 def every_processor():
     """Mitogen pins its multiplexer to the first processor and everything that it starts to the others. On two
     cores, that leaves one for all work; and whatever a task starts on the controller inherits it
-    (docs/adr/0001)."""
+    (adr/0001)."""
     ansible_mitogen.affinity.policy = ansible_mitogen.affinity.Policy()
 
 

@@ -1,6 +1,6 @@
 ---
 # Deploys every push to main with GitHub Actions. Copy it to .github/workflows/ of your APPLICATION's repository.
-# docs/ci.md lists its variables and secrets. The key is a deployer's, which needs no vault password.
+# docs/deploy.md#deploy-from-ci lists its variables and secrets. The key is a deployer's, which needs no vault password.
 name: Deploy
 
 "on":

@@ -1,6 +1,6 @@
 ---
 # Patches the hosts and renews their certificates every week, with GitHub Actions. Copy it to .github/workflows/ of
-# this PROJECT's repository, not the application's: its secrets give root on every host. docs/ci.md lists them.
+# this PROJECT's repository, not the application's: its secrets give root on every host. docs/deploy.md lists them.
 name: Patch
 
 "on":

@@ -97,7 +97,7 @@ class Application(Model):
     environment: dict[VariableName, VariableValue] = Field(
         default_factory=dict,
         description="Settings that are public and the same in all environments. Put numbers in quotes. "
-        "`null` marks a [required setting](settings.md#required-settings) that has no value yet.",
+        "`null` marks a [required setting](application.md#required-settings) that has no value yet.",
     )
     secrets: tuple[VariableName, ...] = Field(
         (), description="Names of secret settings. Their values are in `application_secrets`, in the vault."
@@ -137,7 +137,7 @@ class Application(Model):
     )
     collation: Collation = Field(
         "und",
-        description="How a new database [sorts text](databases.md#sort-order): `und` for most languages, a "
+        description="How a new database [sorts text](tuning.md#sort-order): `und` for most languages, a "
         "language tag such as `sv`, or `C` by code point. An existing database keeps its own.",
     )
     pooling: Literal["transaction"] | None = Field(

@@ -20,7 +20,7 @@ Waiver = Annotated[
     str,
     form(
         rf"{'|'.join(OF_SETTINGS + OF_PAGES + OBSOLETE_WAIVERS)}|\w+\.[EW]\d+|[A-Z][A-Z0-9_]*(\.[\w-]+)*",
-        "a check of docs/checks.md such as localhost, or a setting such as CACHES.default",
+        "a check of docs/deploy.md#checks-of-settings such as localhost, or a setting such as CACHES.default",
     ),
 ]
 

@@ -19,7 +19,7 @@ DERIVED = frozenset(
 )
 # Bulkhead's value wins over the application's.
 FIXED = DERIVED | {"NODE_NAME", "VOLUMES", "SCHEDULES_FILE"}
-# What an application can get without a line in its description (docs/settings.md).
+# What an application can get without a line in its description (docs/application.md#settings).
 PROVIDED = FIXED | {
     *("DATABASE_URL", "DATABASE_DIRECT_URL", "DATABASE_DIRECT_PORT", "DATABASE_POOLING", "CELERY_BROKER_URL"),
     *("CACHE_URL", "CACHE_HOST", "CACHE_PORT", "CACHE_USER", "CACHE_PASSWORD", "JOB_QUEUE_URL"),

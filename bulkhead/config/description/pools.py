@@ -115,7 +115,7 @@ class HttpPool(_Pool):
     memory_megabytes: MemoryMegabytes = Field(
         384,
         description="Limit for one instance of the pool (systemd MemoryMax). Default: it can grow into the "
-        "host's [memory ceiling](shared-hosts.md#the-applications-ceiling).",
+        "host's [memory ceiling](hosts.md#the-applications-ceiling).",
     )
 
     @model_validator(mode="after")
@@ -155,7 +155,7 @@ class TcpPool(_Pool):
         description="Time for a drained server to finish its connections."
     )
     ssh: Ssh | None = Field(
-        None, description="Serves repositories over SSH with this pool (docs/repositories-ssh.md)."
+        None, description="Serves repositories over SSH with this pool (examples/forge/HOSTING.md)."
     )
 
 

@@ -28,7 +28,7 @@ class Queue(Model):
     memory_megabytes: MemoryMegabytes = Field(
         384,
         description="Limit for the queue's processes on one worker host. Default: they can grow into the "
-        "host's [memory ceiling](shared-hosts.md#the-applications-ceiling).",
+        "host's [memory ceiling](hosts.md#the-applications-ceiling).",
     )
 
 

@@ -23,7 +23,7 @@ def check(sources: Iterable[Path], *, groups: str) -> None:
     for file in own:
         if file.name == "hosts.yml" and not file.read_text().strip("-\r\n "):
             raise SettingsError(
-                f"{file} is empty.", hint="List the hosts and their groups (docs/inventory.md)."
+                f"{file} is empty.", hint="List the hosts and their groups (docs/your-own-hosts.md)."
             )
     if not any("application" in variables[file] for file in own):
         for file in own:

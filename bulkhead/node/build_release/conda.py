@@ -1,4 +1,4 @@
-"""Programs from conda-forge, for versions that Debian does not have (docs/adr/0035)."""
+"""Programs from conda-forge, for versions that Debian does not have (adr/0035)."""
 
 from __future__ import annotations
 

@@ -61,7 +61,7 @@ def require_reserve(host: str, free: int, reserve: int) -> None:
     if free < reserve:
         raise ReserveError(
             f"{host} has {free // MEGABYTE} MB of disk left, and keeps {reserve // MEGABYTE} MB in reserve. "
-            "Free some space (docs/disks.md)"
+            "Free some space (docs/hosts.md#disk-space)"
         )
 
 

@@ -1,1 +1,1 @@
-"""A pair of filers that replicate one volume with DRBD. docs/adr/0052 has the protocol."""
+"""A pair of filers that replicate one volume with DRBD. adr/0052 has the protocol."""

@@ -1,4 +1,4 @@
-"""Moves floating IPs of any provider with the operator's script (docs/floating-ips.md)."""
+"""Moves floating IPs of any provider with the operator's script (docs/load-balancers.md#floating-ips)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Makes the site's A and AAAA records follow the load balancers' health, through a driver (docs/dns.md)."""
+"""Makes the site's A and AAAA records follow the load balancers' health (docs/network.md)."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ def require_space(node: ApplicationHost, release: str, needed: int) -> None:
         raise Refusal(
             f"release {release} needs {needed / 1e6:.0f} MB in {node.directory}, which has "
             f"{free / 1e6:.0f} MB free and keeps {reserve / 1e6:.0f} MB in reserve. "
-            "Free some space (docs/disks.md)"
+            "Free some space (docs/hosts.md#disk-space)"
         )
 
 

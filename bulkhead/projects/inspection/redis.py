@@ -123,7 +123,7 @@ def _names_redis(settings: Settings, name: str) -> bool:
 
 def _provide(url: str, description: Description) -> None:
     if url == JOBS:
-        note = "needs the group caches; a failover can lose the last jobs (docs/caches.md)"
+        note = "needs the group caches; a failover can lose the last jobs (docs/workers.md#job-queues)"
         description.application["job_queue"] = Line(True, note)
     else:
         description.application["cache"] = Line(True, "needs hosts in the group caches; the lab adds them")

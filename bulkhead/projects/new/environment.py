@@ -112,7 +112,7 @@ class Environment:
         if self.bucket:
             yield from (f"uploads_s3: {layout.inline(dict(self.bucket))}", "volumes: []")
         elif self.more_groups:
-            yield "volumes: []  # uploads are in the object store (docs/uploads.md)"
+            yield "volumes: []  # uploads are in the object store (docs/files.md#the-object-store)"
         elif self.lacks_uploads_mount and len(self.members) == 1:
             yield f"volumes: [{{id: {UPLOADS}, quota_gigabytes: 1000, state: active, local: true}}]"
 
@@ -128,7 +128,7 @@ class Environment:
         if provider:
             yield f"dns_failover_provider: {provider}"
         elif self.domains and len(self.members) > 1:
-            yield 'dns_failover_provider: ""  # none: a dead host stays in DNS (docs/dns.md)'
+            yield 'dns_failover_provider: ""  # none: a dead host stays in DNS (docs/network.md#dns-failover)'
 
     def summary(self) -> Iterator[str]:
         for name, member in self.hosts.items():

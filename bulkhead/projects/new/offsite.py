@@ -43,7 +43,7 @@ QUESTIONS = {
         "Receiver of alerts: an email address, slack, webhook, pagerduty",
     ),
     "dns": (
-        "Without DNS failover, a dead host gets a third of new connections. docs/dns.md has more providers.",
+        "Without DNS failover, a dead host gets a third of new connections. More providers: docs/network.md",
         f"DNS provider: {', '.join(DNS_PROVIDERS)}",
     ),
 }
@@ -104,7 +104,7 @@ def _dns_token(provider: str) -> dict[str, str]:
     if provider not in DNS_PROVIDERS:
         raise SettingsError(
             f"--dns must be {', '.join(DNS_PROVIDERS)} or {NONE}.",
-            hint=f"For another provider, choose {NONE}, and then follow docs/dns.md.",
+            hint=f"For another provider, choose {NONE}, and then follow docs/network.md#dns-failover.",
         )
     (variable,) = dns_failover.DRIVERS[provider]
     token = options.read_secret(variable, variable)
@@ -139,7 +139,8 @@ def verify_dns(offsite: Offsite, domains: Sequence[str]) -> None:
         if result.returncode:
             raise FailedError(
                 f"Cannot read the DNS records of {domain}: {printable(last_line(result.stderr))}",
-                hint="The token must read the zone and edit its records (docs/dns.md). Nothing was created.",
+                hint="The token must read the zone and edit its records (docs/network.md). "
+                "Nothing was created.",
             )
     print(f"The token can read the DNS records of {listed(domains)}.")
 

@@ -21,7 +21,7 @@ _KEY_CHARACTER = r"[a-z0-9!@#$%^&*(_=+)-]"  # of Django's get_random_secret_key(
 _GENERATED_KEY = re.compile(rf"(django-insecure-)?{_KEY_CHARACTER}{{50}}")
 _KEY = re.compile(rf"(?!\$|.*\$\$){_KEY_CHARACTER}+")
 
-_EXPORT = "import the running site's environment (docs/settings.md)"
+_EXPORT = "import the running site's environment (docs/application.md#settings)"
 _NOT_AN_ENTRY = "Correct the line, or put # before it. A value of several lines needs quotes."
 _AMBIGUOUS = f"Name the old site's loader with --loader ({', '.join(LOADERS)}), or {_EXPORT}."
 _UNKNOWN = f"Write the final value, in single quotes if it has $ or `. Or {_EXPORT}."

@@ -69,7 +69,7 @@ def _from_records(records: list[object] | list[str], source: str) -> dict[str, s
         if not isinstance(record, str) or not re.match(r"[^\s=]+=", record):
             raise SettingsError(
                 f"{source}: entry {number} is not NAME=value.",
-                hint="Export the variables again, as docs/settings.md shows.",
+                hint="Export the variables again, as docs/application.md#settings shows.",
             )
         name, _, values[name] = record.partition("=")
     return values

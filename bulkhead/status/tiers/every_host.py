@@ -109,7 +109,7 @@ def _check_journal_copies(audit: Audit) -> None:
 def _check_own_databases(audit: Audit) -> None:
     for name in audit.inventory.with_own_database:
         message = f"{name} has its own DATABASE_URL. Bulkhead does not back up or monitor that database"
-        audit.report(Code.own_database, name, message, "see docs/settings.md#your-own-database")
+        audit.report(Code.own_database, name, message, "see docs/application.md#your-own-database")
 
 
 def _check(audit: Audit) -> Fields:

@@ -66,14 +66,14 @@ def _check_member(audit: Audit, node: HostFacts, running: list[str]) -> None:
         audit.report(Code.object_store_disconnected, host, message, audit.converge(GROUP))
     elif member.missing_blocks:
         message = (
-            f"{host} lacks {member.missing_blocks} blocks of uploads, and cannot get them (docs/uploads.md)"
+            f"{host} lacks {member.missing_blocks} blocks of uploads, and cannot get them (docs/files.md)"
         )
         audit.report(
             Code.object_store_blocks_missing, host, message, audit.on(host, "sudo garage block list-errors")
         )
     elif member.worker_errors:
         worker, error = min(member.worker_errors.items())
-        message = f"Garage's worker `{worker}` keeps failing on {host} (docs/uploads.md): {error}"
+        message = f"Garage's worker `{worker}` keeps failing on {host} (docs/files.md): {error}"
         audit.report(Code.object_store_unresponsive, host, message, audit.on(host, "sudo garage worker list"))
     elif member.is_syncing:
         message = f"{host} is syncing uploads, so some may have only two copies"

@@ -31,7 +31,7 @@ ENTRIES = STATE / "inventory/group_vars/all/applications.yml"
 SECRETS = STATE / "inventory/group_vars/all/secrets.yml"
 MONITORED = {"haproxy_stats_password": "8404/metrics", "rabbitmq_operator_password": "15671/api/whoami"}
 PAIRS = [("shop", "blog"), ("blog", "shop")]
-FAILOVER_SECONDS = 60  # docs/databases.md
+FAILOVER_SECONDS = 60  # docs/tuning.md#databases
 
 
 def site(name):

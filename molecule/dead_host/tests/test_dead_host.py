@@ -1,4 +1,4 @@
-"""The promises of docs/dead-host.md and docs/dns.md. The tests share one cluster."""
+"""The promises of docs/dead-host.md and docs/network.md#dns-failover. The tests share one cluster."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""The promises of docs/deploy.md and docs/deploy-failed.md, at about 4 requests a second.
+"""The promises of docs/deploy.md, at about 4 requests a second.
 
 Each test starts from a healthy cluster and leaves one, so any of them can run alone.
 """

@@ -1,4 +1,4 @@
-"""The application keeps a database outside the cluster, as docs/settings.md describes."""
+"""The application keeps a database outside the cluster, as docs/application.md#settings describes."""
 
 import secrets
 import subprocess

@@ -1,4 +1,4 @@
-"""The promises of docs/disks.md. Each test fills the disks in one way, while clients write rows."""
+"""The promises of docs/hosts.md. Each test fills the disks in one way, while clients write rows."""
 
 import shlex
 import subprocess

@@ -39,7 +39,7 @@ from tests.lab_operator import (
 )
 from tests.scenario import wait_until
 
-STALL_SECONDS = 10  # docs/uploads.md
+STALL_SECONDS = 10  # docs/files.md#the-object-store
 ODD_NAME = "année 2026/Müller & Söhne + 50% (日本).txt"
 LONG_NAME = "報" * 86 + ".pdf"  # 262 bytes
 MEMBER = "/usr/local/lib/bulkhead/garage-member"

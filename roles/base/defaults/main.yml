@@ -57,6 +57,6 @@ base_never_unattended:
   - rpcbind
   - valkey
 
-# The free space that uploads, their backups, builds and other writers leave (docs/disks.md).
+# The free space that uploads, their backups, builds and other writers leave (docs/hosts.md#disk-space).
 # The shared inventory adds what PostgreSQL and RabbitMQ need on the host.
 base_disk_reserve_megabytes: 1536

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -I
-"""DNS driver for Cloudflare. docs/dns.md describes its arguments."""
+"""DNS driver for Cloudflare. docs/network.md#dns-failover describes its arguments."""
 
 import contextlib
 import json

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -I
-"""DNS driver for zones in the Hetzner Console. docs/dns.md describes its arguments."""
+"""DNS driver for zones in the Hetzner Console. docs/network.md#dns-failover describes its arguments."""
 
 import contextlib
 import json

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -I
-"""DNS driver for dynamic updates (RFC 2136), signed with TSIG. docs/dns.md describes its arguments."""
+"""DNS driver for dynamic updates (RFC 2136), signed with TSIG. docs/network.md describes its arguments."""
 
 import os
 import socket

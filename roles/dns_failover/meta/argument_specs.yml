@@ -3,7 +3,7 @@ argument_specs:
   main:
     short_description: Takes failed load balancers out of DNS, and puts them back.
     description:
-      - Runs after the roles pki and haproxy. See docs/dns.md.
+      - Runs after the roles pki and haproxy. See docs/network.md#dns-failover.
     options:
       dns_failover_provider:
         type: str

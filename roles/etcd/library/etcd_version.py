@@ -55,7 +55,7 @@ def main() -> None:
         )
     texts = (Gateway(f"{address}:2379", ca_path, VERSION_SECONDS).version() for address in addresses.values())
     if conflict := why_apart(new, [version for text in texts if (version := version_of(text))]):
-        module.fail_json(msg=f"{conflict}. Set etcd_program to a matching version (docs/databases.md).")
+        module.fail_json(msg=f"{conflict}. Set etcd_program to a matching version (docs/tuning.md).")
     blockers = [
         name
         for name, address in addresses.items()

@@ -4,7 +4,7 @@ argument_specs:
     short_description: An nftables firewall that cannot lock the operator out.
     description:
       - Opens the public ports to everyone, and each internal port to the hosts that need it. New rules are reverted
-        unless a new SSH connection succeeds. See docs/firewall.md.
+        unless a new SSH connection succeeds. See docs/network.md#firewall.
     options:
       firewall_enabled:
         type: bool

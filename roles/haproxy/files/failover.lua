@@ -1,4 +1,4 @@
--- Managed by Ansible. Follows the health checks of the database and the cache (docs/adr/0050 and 0053).
+-- Managed by Ansible. Follows the health checks of the database and the cache (adr/0050 and 0053).
 -- Its arguments are an empty map, and ROLE:BACKEND:SECONDS for each back end. ROLE is primary, standby or cache.
 -- SECONDS is how long a member that is down keeps its sessions, if it may only have stalled.
 local POLL_MILLISECONDS = 200

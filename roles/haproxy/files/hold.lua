@@ -1,4 +1,4 @@
--- Managed by Ansible. Actions that make clients wait for the next primary of the database or cache (docs/adr/0033).
+-- Managed by Ansible. Actions that make clients wait for the next primary of the database or cache (adr/0033).
 local POLL_MILLISECONDS = 50
 -- The application may reach the database through another load balancer, whose check is up to a second behind.
 local SETTLE_SECONDS = 3

@@ -3,7 +3,7 @@ argument_specs:
   main:
     short_description: Keeps a copy of each host's journal on another host.
     description:
-      - Runs after role pki. See docs/logs.md.
+      - Runs after role pki. See docs/status.md#logs.
     options:
       journal_upload_receiver:
         type: dict

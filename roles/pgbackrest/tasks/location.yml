@@ -44,7 +44,7 @@
     quiet: true
     fail_msg: >-
       postgres_backup_key differs from the key on {{ inventory_hostname }}, which the existing backups need. Restore
-      the earlier secrets file, or see docs/passwords.md.
+      the earlier secrets file, or see docs/team.md#rotate-passwords.
   vars:
     __pgbackrest_known_keys: "{{ ['', pgbackrest_key] + pgbackrest_old_keys }}" # a new host has none
   any_errors_fatal: true

@@ -4,7 +4,7 @@
 # would. Required: rabbitmq_members, rabbitmq_erlang_cookie and rabbitmq_memory_megabytes.
 
 # "4.2": the release of that series that Bulkhead pins. Or any release, such as 4.2.5, with the SHA-256 of its generic
-# build. A later series cannot be undone (docs/brokers.md, Versions).
+# build. A later series cannot be undone (docs/tuning.md, Versions).
 rabbitmq_version: "4.2"
 rabbitmq_archive_sha256: ""
 rabbitmq_archive_url: "https://github.com/rabbitmq/rabbitmq-server/releases/download/\

@@ -12,7 +12,7 @@ argument_specs:
       - A change of settings restarts one broker at a time, and only when every queue keeps its quorum without it. New
         certificates need no restart.
       - Brokers that you remove from the inventory are reported but not removed from the cluster, because that deletes
-        their replicas of queues. docs/brokers.md has the commands.
+        their replicas of queues. docs/hosts.md has the commands.
     options:
       rabbitmq_members:
         type: list

@@ -27,5 +27,5 @@ def require_known(inventory: Inventory, connections: Connections) -> None:
         raise RefusedError(
             f"{KEY} differs from the key on {listed(others)}, which the backups need. Nothing was changed.",
             hint="Restore the earlier secrets file, or move this one away and run: bulkhead secrets.recover\n"
-            f"  To change the key, add the old one to {OLD_KEYS} (docs/passwords.md).",
+            f"  To change the key, add the old one to {OLD_KEYS} (docs/team.md#rotate-passwords).",
         )

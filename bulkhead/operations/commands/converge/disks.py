@@ -29,5 +29,5 @@ def questions(inventory: Inventory, connections: Connections) -> Iterator[Questi
         yield Question(
             "disks",
             "\n".join(["The disk budget will refuse uploads and stop their backups on these hosts:", *lines]),
-            f"Free some space, enlarge the disks, or lower `{VARIABLE}` (docs/disks.md).",
+            f"Free some space, enlarge the disks, or lower `{VARIABLE}` (docs/hosts.md#disk-space).",
         )

@@ -50,7 +50,7 @@ def questions(inventory: Inventory, connections: Connections) -> Iterator[Questi
         yield Question(
             "ports",
             "\n".join(["The firewall will close ports that are in use:", *lines]),
-            "To keep one open, add it to `firewall_open_ports` (docs/firewall.md).",
+            "To keep one open, add it to `firewall_open_ports` (docs/network.md#firewall).",
         )
 
 

@@ -35,6 +35,6 @@ def questions(inventory: Inventory, connections: Connections) -> Iterator[Questi
     yield Question(
         "rabbitmq",
         f"RabbitMQ on {listed(outdated)} will be upgraded to {target}. That cannot be undone.",
-        f"{restart} See docs/brokers.md#versions.",
+        f"{restart} See docs/tuning.md#versions.",
         yes_answers=True,
     )

@@ -260,7 +260,7 @@ def notes(facts: Facts) -> list[str]:
     if before != after:
         messages.append(
             f"The source sorts text by {old['collation']}, and the cluster by {after}. To keep the order, "
-            f"create the cluster's database with `collation: {before}` first (docs/databases.md#sort-order)."
+            f"create the cluster's database with `collation: {before}` first (docs/tuning.md#sort-order)."
             + "".join(f" That {effect}." for effect in hazards(before))
         )
     return messages

@@ -50,7 +50,7 @@ def lines(survey: Survey, names: Sequence[str]) -> list[str]:
     )
     report.append("  all passwords: bulkhead secrets --rotate --revoke, then bulkhead converge")
     if keys:
-        report.append(f"  {listed(keys)}: see docs/passwords.md")
+        report.append(f"  {listed(keys)}: see docs/team.md#rotate-passwords")
     if running := [name for name, entry in entries.items() if not entry.get("stopped")]:
         report.append(
             f"Never boot the old {listed(running)} on this network again: the services are still enabled."

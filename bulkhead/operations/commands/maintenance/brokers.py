@@ -43,7 +43,7 @@ def restart(operation: Operation, connections: Connections) -> None:
     if not inventory.hosts("brokers"):
         raise RefusedError(
             f"The inventory has no brokers ({inventory.sources}).",
-            hint="To add them, see docs/brokers.md.",
+            hint="To add them, see docs/tuning.md#brokers.",
         )
     with operation.locked(connections) as actions:
         run(operation, Brokers(inventory, connections, actions))

@@ -1,6 +1,7 @@
 """`bulkhead db.copy`: replaces this environment's database with data from another environment's backups.
 
-The backup is restored inside the source environment, and only a dump leaves it (docs/staging.md).
+The backup is restored inside the source environment, and only a dump leaves it
+(docs/several-applications.md).
 """
 
 import shlex
@@ -119,7 +120,7 @@ def load_source(target: Inventory, name: str) -> Inventory:
         if not inventory.hosts("databases"):
             raise SettingsError(
                 f"{inventory.environment_name} has no database hosts ({inventory.sources}).",
-                hint="Add the group `databases`: docs/databases.md",
+                hint="Add the group `databases`: docs/tuning.md#databases",
             )
     return source if target.footprint.is_first else source.for_application(target.application_name)
 
@@ -199,7 +200,7 @@ def migration_lines(
 def worker_lines(workers: Sequence[str], command_line: CommandLine = WITHOUT_APP) -> list[str]:
     lines = [
         "The data may contain real e-mail addresses, webhooks and pending jobs. Remove or redirect them.",
-        "Queued tasks still refer to the replaced data. Delete them: docs/staging.md",
+        "Queued tasks still refer to the replaced data. Delete them: docs/several-applications.md",
     ]
     if workers:
         lines.append("Workers, schedulers and timers stay stopped until you run:")

@@ -1,7 +1,7 @@
 """The application's repositories and volumes, through the application's own storage command.
 
 The command (`application.storage`) runs on an application server and prints JSON lines. The application
-implements the move, and keeps it safe from interruptions (docs/repositories.md). One call handles many
+implements the move, and keeps it safe from interruptions (examples/forge/HOSTING.md). One call handles many
 repositories, because starting the command takes longer than moving a small one.
 """
 
@@ -23,7 +23,7 @@ from bulkhead.operations.skeleton.facade import Remote
 QUERY_SECONDS = 30.0
 MOVE_SECONDS = 6 * 3600.0  # for a whole batch, which may be one large repository
 PARALLEL = 4
-DOCS = "docs/repositories.md"
+DOCS = "examples/forge/HOSTING.md"
 
 
 @dataclass(frozen=True)

@@ -40,7 +40,7 @@ TRY_STORAGE = (
     "from django.core.files.storage import default_storage as storage\n"
     "assert storage.url('a') == '/trial/a', 'its default storage is not bulkhead_storage.Storage'",
 )
-GUIDE = "See docs/uploads.md, Move existing uploads in."
+GUIDE = "See docs/files.md, Move existing uploads in."
 
 
 def operate(

@@ -38,7 +38,7 @@ def enforce(
     empty = [problem["setting"] for problem in remaining if problem["check"] == "empty"]
     errors = [problem for problem in remaining if problem.get("is_certain", True)]
     warnings = [problem for problem in remaining if problem not in errors and problem["check"] != "empty"]
-    heading = f"WARNING: check these settings, as loaded on {host} (docs/checks.md):"
+    heading = f"WARNING: check these settings, as loaded on {host} (docs/deploy.md#checks-of-settings):"
     lines = []
     if known:
         if known.report(SETTINGS, [_summary(problem) for problem in warnings], say, heading=heading):

@@ -82,7 +82,7 @@ def require(inventory: Inventory, host: str | None) -> None:
     if not names:
         raise RefusedError(
             f"The inventory has no databases ({inventory.sources}).",
-            hint="To add them, see docs/databases.md.",
+            hint="To add them, see docs/tuning.md#databases.",
         )
     if host is not None and host not in names:
         raise SettingsError(f"{host!r} is not a database host.", hint=f"Database hosts: {listed(names)}.")

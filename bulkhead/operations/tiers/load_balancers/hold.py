@@ -1,4 +1,4 @@
-"""Holds requests and new connections to the primary on the load balancers (docs/adr/0033)."""
+"""Holds requests and new connections to the primary on the load balancers (adr/0033)."""
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence

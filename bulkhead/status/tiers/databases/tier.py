@@ -126,10 +126,10 @@ def _check_collations(audit: Audit) -> None:
         watch = node.patroni.watch
         if name in watch.stale_collations:
             message = f"the collation version of the database {name} has changed: its indexes can miss rows"
-            hint = "rebuild the indexes (docs/databases.md#sort-order)"
+            hint = "rebuild the indexes (docs/tuning.md#sort-order)"
             audit.report(Code.postgres_collation_outdated, node.host, message, hint)
         actual = watch.collations.get(name)
         if described and actual and described.lower() != actual.lower():
             message = f"the database {name} has the collation {actual}, but the description has {described}"
-            hint = f"set `collation: {actual}`, or reload the data (docs/databases.md#sort-order)"
+            hint = f"set `collation: {actual}`, or reload the data (docs/tuning.md#sort-order)"
             audit.report(Code.postgres_collation_differs, node.host, message, hint)

@@ -37,7 +37,7 @@ def check(audit: Audit) -> None:
     for own in audit.inventory.own_addresses:
         if own.name in audit.facts.in_dns:
             message = f"{own.name} does not serve, and DNS still sends clients to it"
-            hint = f"remove {own.address} from DNS, or let the cluster do that (docs/dns.md)"
+            hint = f"remove {own.address} from DNS, or let the cluster do that (docs/network.md#dns-failover)"
             if own.name in audit.inventory.dns_failover_hosts:
                 hint = f"{audit.journal('load_balancers', DNS_UNIT)}   # if this lasts over a minute"
             audit.report(Code.dead_host_in_dns, own.name, message, hint)

@@ -1,5 +1,5 @@
 ---
-# A smaller version of inventories/shared, with everything from docs/repositories.md and docs/repositories-ssh.md.
+# A smaller version of inventories/shared, with everything from examples/forge/HOSTING.md.
 application:
   name: forge
   source: examples/forge
@@ -25,8 +25,8 @@ application:
       {kind: http, port: 8002, routes: [{path: /api/}], workers: 1, threads: 3, timeout_seconds: 60,
        server_timeout_seconds: 65, drain_deadline_seconds: 70, queue_timeout_seconds: 20,
        memory_megabytes: 224, min_healthy: 1}
-    # Git and Mercurial share a pool here. With more users, give each its own (docs/repositories.md). Requests can be as
-    # large as a repository, so they are not buffered.
+    # Git and Mercurial share a pool here. With more users, give each its own (examples/forge/HOSTING.md). Requests can
+    # be as large as a repository, so they are not buffered.
     repositories:
       {kind: http, port: 8003, routes: [{path: /git/}, {path: /hg/}], workers: 1, threads: 8, timeout_seconds: 290,
        server_timeout_seconds: 300, drain_deadline_seconds: 310, queue_timeout_seconds: 20,

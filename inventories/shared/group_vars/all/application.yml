@@ -28,7 +28,7 @@ application:
     - [python, -m, django, collectstatic, --noinput]
   # Command that runs once per deploy, before the first server switches.
   migrate: [python, -m, django, migrate, --noinput]
-  # Command that lists repositories and moves them between volumes (docs/repositories.md).
+  # Command that lists repositories and moves them between volumes (examples/forge/HOSTING.md).
   storage: [python, manage.py, forge_repositories]
   # During a database failover, it serves reads from the standbys, so they need not wait.
   hold_reads: false

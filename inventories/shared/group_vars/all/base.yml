@@ -1,5 +1,5 @@
 ---
-# The disk budget (docs/disks.md): the largest reserve of the host's tiers, 1 GB for deploys, and 512 MB for WAL and for
+# The disk budget (docs/hosts.md): the largest reserve of the host's tiers, 1 GB for deploys, and 512 MB for WAL and for
 # what is written before a writer stops.
 base_disk_reserve_megabytes: >-
   {{ 1536 + [postgres_reserved_disk_megabytes | default(0) | int,

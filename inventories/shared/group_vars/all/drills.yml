@@ -1,5 +1,5 @@
 ---
-# Limits for drills (`bulkhead drill`). docs/drills.md lists the limits for each fault.
+# Limits for drills (`bulkhead drill`). docs/load-balancers.md#drills lists the limits for each fault.
 
 # Time until new connections succeed again after a load balancer fails.
 drill_gap_ms: 500

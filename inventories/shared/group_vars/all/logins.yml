@@ -4,7 +4,7 @@
 # the old users at the end.
 login_suffix: ""
 
-# Passwords that a rotation has replaced and that are still needed, also in the vault (docs/passwords.md).
+# Passwords that a rotation has replaced and that are still needed, also in the vault (docs/team.md#rotate-passwords).
 previous_passwords: {}
 
 # For playbooks/old_logins.yml.

@@ -1,5 +1,5 @@
 ---
-# Uploads in the cluster's object store (docs/uploads.md).
+# Uploads in the cluster's object store (docs/files.md#the-object-store).
 uploads_hosts: "{{ groups | tier_hosts(group='object_stores') }}"
 # The id of the volume that it replaces. Empty if the application does not use it.
 uploads_volume: >-

@@ -1,5 +1,5 @@
 ---
-# Backups of volumes, in the same places as those of the databases (docs/volume-backups.md).
+# Backups of volumes, in the same places as those of the databases (docs/backups.md#volume-backups).
 volume_backup_clients: "{{ groups[workers_group] | default([]) or groups[app_servers_group] | default([]) }}"
 volume_backup_stores: >-
   {{ pgbackrest_hosts

@@ -28,7 +28,7 @@ keepalived_cloud_addresses: >-
   {{ virtual_addresses | keepalived_cloud_addresses(cloud_private_addresses | default({}))
      if cloud is defined else cluster_vips | keepalived_floating_ips if keepalived_move_script else [] }}
 
-# Elsewhere, the operator's script can move public addresses (docs/floating-ips.md).
+# Elsewhere, the operator's script can move public addresses (docs/load-balancers.md#floating-ips).
 keepalived_move_script: >-
   {{ floating_ip_script | project_script('floating_ip_script') if floating_ip_script | default('', true) else '' }}
 keepalived_move_secrets: "{{ floating_ip_secrets | default({}) }}"

@@ -118,7 +118,7 @@ groups:
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             At the reserve, uploads, their backups and database copies stop, so that the database can continue.
-            `status` shows what uses the disk, and docs/disks.md how to free space.
+            `status` shows what uses the disk, and docs/hosts.md#disk-space how to free space.
           runbook_url: docs/alerts.md#diskbudgetlow
 
       - alert: DiskFillingUp
@@ -159,7 +159,7 @@ groups:
           command: bulkhead --environment {{ $labels.environment }} patch
           description: >-
             A security update, or the restart or reboot that applies one, is pending. Automatic updates leave the
-            cluster's services to `patch`. To run that every week, see docs/ci.md.
+            cluster's services to `patch`. To run that every week, see docs/deploy.md#patch-every-week.
           covers: reboot_pending
           runbook_url: docs/alerts.md#patchdue
 

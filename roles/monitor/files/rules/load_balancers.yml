@@ -43,7 +43,7 @@ groups:
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
             A load balancer is down, and its share of new connections fails. Remove its DNS records until it is back.
-            The cluster can do that by itself: see docs/dns.md.
+            The cluster can do that by itself: see docs/network.md#dns-failover.
           runbook_url: docs/alerts.md#deadhostindns
 
       - alert: DNSFailoverFailing
@@ -54,7 +54,7 @@ groups:
           summary: DNS failover does not work on {{ $labels.host }}
           command: bulkhead --environment {{ $labels.environment }} status
           description: >-
-            A dead host might stay in DNS. `status` shows the error, often an expired token. See docs/dns.md.
+            A dead host might stay in DNS. `status` shows the error, often an expired token. See docs/network.md.
           runbook_url: docs/alerts.md#dnsfailoverfailing
 
       - alert: LoadBalancerDrained

@@ -77,7 +77,7 @@ class Visit:
             ("mixed_content", f"{shown(url)} lacks HTTPS") for url in assets if url.startswith("http:")
         ]
         warnings = [f"{code}: {text}" for code, text in findings if not self._checks.waives(code, "")]
-        heading = "WARNING: a browser finds these problems (docs/checks.md#pages):"
+        heading = "WARNING: a browser finds these problems (docs/deploy.md#checks-of-pages):"
         is_new = (known or KnownWarnings()).report(PAGES, warnings, say, heading=heading)
         if is_new and any(page.status >= 500 for page in pages.values()):
             say("  See why: bulkhead logs --errors")

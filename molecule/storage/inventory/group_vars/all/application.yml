@@ -1,5 +1,5 @@
 ---
-# The smallest forge with everything in docs/repositories.md and docs/repositories-ssh.md. Operations need literal
+# The smallest forge with everything in examples/forge/HOSTING.md. Operations need literal
 # values.
 application:
   name: forge
