@@ -15,8 +15,8 @@ RULES = ROOT / "roles/monitor/files/rules"
 PAGE = ROOT / "docs/alerts.md"
 MARK = "<!-- `make docs` writes the rest of this page. -->\n"
 OTHER_CODES = """\
-These findings have no alert of their own. Follow the finding's hint, or the runbook of the alert that covers it. Some
-findings about volumes appear only in `bulkhead volumes`."""
+These findings have no alert of their own. Follow the finding's hint, or the runbook of the alert that covers
+it. Some findings about volumes appear only in `bulkhead volumes`."""
 
 # Collecting, scraping, evaluating and grouping.
 PIPELINE_SECONDS = 120

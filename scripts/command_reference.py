@@ -11,13 +11,13 @@ from bulkhead.cli.help import operands_and_options, placeholder, usage
 PAGE = Path(__file__).resolve().parents[1] / "docs/commands.md"
 PREFACE = """# Commands
 
-`bulkhead COMMAND --help` adds short flags and an example. [Everyday tasks](everyday.md#how-commands-work) explains
-plans, the lock and the exit codes. `make docs` generates this page.
+`bulkhead COMMAND --help` adds short flags and an example. [Everyday tasks](everyday.md#how-commands-work)
+explains plans, the lock and the exit codes. `make docs` generates this page.
 
 ## Common options
 
-`--environment NAME` selects [the environment](everyday.md#choose-the-environment) of any command. A command takes those
-of these options that its row has in parentheses:
+`--environment NAME` selects [the environment](everyday.md#choose-the-environment) of any command. A command
+takes those of these options that its row has in parentheses:
 
 | option | effect |
 | --- | --- |
