@@ -13,6 +13,7 @@ UNUSABLE_FLAGS = ("h", "-")
 
 # The placeholder of an option's value or of an operand, where that is not its own name.
 PLACEHOLDERS = {
+    "accept": "TOPICS",
     "allow": "ADDRESSES",
     "app": "NAME",
     "app-directory": "DIRECTORY",
@@ -42,11 +43,13 @@ PLACEHOLDERS = {
     "reason": "TEXT",
     "request": "ID",
     "since": "TIME",
+    "skip": "HOSTS",
     "slower-than": "DURATION",
     "stop": "ID",
     "to": "TIME",
     "until": "TIME",
     "uploads": "URL",
+    "wait": "SECONDS",
     "what": "TARGET",
     "where": "SOURCE",
     "without-lock": "REASON",
