@@ -2,6 +2,7 @@
 
 import ast
 import re
+from collections.abc import Iterable
 
 from bulkhead.config.description.derived_settings import PROVIDED
 from bulkhead.projects.inspection.description import Description, Line
@@ -75,16 +76,36 @@ def is_spatial(settings: Settings) -> bool:
     return any(re.search(r"contrib\.gis\.db|postgis", text) for text in texts)
 
 
+def of_other_databases(settings: Settings) -> set[str]:
+    """The variables that only other databases than `default` read. They must not point to the cluster's."""
+    own: set[str] = set()
+    others: set[str] = set()
+    for statement in settings.current("DATABASES"):
+        entries: Iterable[tuple[object, ast.expr]] = [("default", statement.value)]
+        if isinstance(statement.value, ast.Dict):
+            entries = zip(map(constant, statement.value.keys), statement.value.values, strict=True)
+        for alias, value in entries:
+            variables = map(settings.read, settings.parts(statement._replace(value=value)))
+            is_other = isinstance(alias, str) and alias != "default" and not alias.isupper()
+            (others if is_other else own).update(variable.name for variable in variables if variable)
+    return others - own
+
+
 def _aliases(settings: Settings, description: Description) -> None:
     """Adds an alias for each variable that is the URL or one field. The settings may not load without it."""
     sources: dict[str, str] = {}
+    others = of_other_databases(settings)
     for part in settings.parts_of("DATABASES"):
-        if (variable := settings.read(part)) and _URL.fullmatch(variable.name):
+        if (
+            (variable := settings.read(part))
+            and _URL.fullmatch(variable.name)
+            and variable.name not in others
+        ):
             sources.setdefault("DATABASE_URL", variable.name)
         elif isinstance(part.node, ast.Dict):
             for key, value in zip(map(constant, part.node.keys), part.node.values, strict=True):
                 variable = settings.direct(value, part.statement) if key in _FIELDS else None
-                if variable and variable.is_required:
+                if variable and variable.is_required and variable.name not in others:
                     sources.setdefault(f"DATABASE_{key}", variable.name)
     for source, name in sources.items():
         if name not in PROVIDED:

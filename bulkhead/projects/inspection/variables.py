@@ -11,7 +11,7 @@ from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.node.app_check.addresses import EXAMPLE, LOCAL, SITE_SETTING
 from bulkhead.node.app_check.basic import IMPORT_PATH, is_own_key
 from bulkhead.node.app_check.variables import DEVELOPMENT, STAGE, SWITCH
-from bulkhead.projects.inspection import redis
+from bulkhead.projects.inspection import database, redis
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.environment import Variable, constant
 from bulkhead.projects.inspection.settings import Part, Settings, in_production
@@ -20,10 +20,8 @@ _SITE = re.compile(r"(.*_)?(SITE|BASE|ROOT|PUBLIC|APP|FRONTEND)_?(URL|ROOT|URI|D
 _LOCALHOST = re.compile(r"(https?://)?(localhost|127\.0\.0\.1|0\.0\.0\.0)(:\d+)?(/?)")
 # Required variables whose names say what they are.
 # With another prefix, such as LEGACY_ or MQTT_, they may be another service's.
-_KNOWN = {
-    r"(?:DJANGO_)?(?:DATABASE|DB|POSTGRES)_(URL|HOST|PORT|NAME|USER|PASSWORD)": "DATABASE_{}",
-    r"(?:DJANGO_)?(?:\w*CELERY_)?BROKER_(URL)": "CELERY_BROKER_{}",
-}
+_DATABASE = re.compile(r"(?:DJANGO_)?(?:DATABASE|DB|POSTGRES)_(URL|HOST|PORT|NAME|USER|PASSWORD)")
+_BROKER = re.compile(r"(DJANGO_)?(\w*CELERY_)?BROKER_URL")
 _FIRST = "{{ public_hosts | first }}"
 _HOSTS = "{{ public_hosts | join(',') }}"
 _JSON_HOSTS = '["{{ public_hosts | join(\'", "\') }}"]'
@@ -162,7 +160,7 @@ def required(settings: Settings, description: Description) -> None:
     """Other variables without which the settings do not load."""
     variables = list(_unconditional(settings))
     optional = {variable.name for variable in variables if not variable.is_required}
-    _provide((variable for variable in variables if variable.name not in optional), description)
+    _provide((variable for variable in variables if variable.name not in optional), settings, description)
 
 
 def refusals(settings: Settings, description: Description) -> None:
@@ -172,17 +170,19 @@ def refusals(settings: Settings, description: Description) -> None:
             case ast.UnaryOp(op=ast.Not(), operand=value) | ast.Compare(left=value, ops=[ast.Is()]):
                 variable = settings.direct(value, refusal._replace(tests=()))
                 if variable and not variable.default:
-                    _provide([variable], description)
+                    _provide([variable], settings, description)
 
 
-def _provide(variables: Iterable[Variable], description: Description) -> None:
+def _provide(variables: Iterable[Variable], settings: Settings, description: Description) -> None:
+    of_other_databases = database.of_other_databases(settings)
     for variable in variables:
         name = variable.name
         if name in PROVIDED or name in description.names():
             continue
-        known = [to.format(end[1]) for pattern, to in _KNOWN.items() if (end := re.fullmatch(pattern, name))]
-        if known:
-            description.aliases[name] = Line(known[0])
+        if (field := _DATABASE.fullmatch(name)) and name not in of_other_databases:
+            description.aliases[name] = Line(f"DATABASE_{field[1]}")
+        elif _BROKER.fullmatch(name) and "celery" in description.application:
+            description.aliases[name] = Line("CELERY_BROKER_URL")
         elif _OWN_KEY.fullmatch(name):
             description.secrets[name] = Line(None, _RANDOM)
         elif is_secret(name) and variable.kind not in ("int", "float", "bool"):

@@ -22,6 +22,11 @@ INVENTED = """\
 """
 
 
+def inspected(directory, statement):
+    root = write(directory, {"shop/settings.py": f"{STARTED}{statement}\n"})
+    return yaml.safe_load(text_of(describe(root, None, "shop"), "../shop"))
+
+
 def describe_with(cluster, settings):
     cluster.write(SHARED, DESCRIPTION.replace("  secrets:", f"{settings}  secrets:"))
 
@@ -41,14 +46,39 @@ def run_import(cluster, text):
         ('TOKEN_DAYS = env.int("TOKEN_DAYS")', "TOKEN_DAYS"),
         ('KAFKA = env.list("KAFKA_HOSTS")', "KAFKA_HOSTS"),
         ('MQTT = env("MQTT_BROKER_URL")', "MQTT_BROKER_URL"),
+        ('MQTT = env("BROKER_URL")', "BROKER_URL"),
+        ('SEARCH = env("DATABASE_SERVER")', "DATABASE_SERVER"),
         ('LEGACY = env("LEGACY_DB_HOST")', "LEGACY_DB_HOST"),
         ('DEBUG = os.environ["TIER"] == "dev"', "TIER"),
     ],
 )
 def test_inspection_invents_no_value(tmp_path, statement, name):
-    root = write(tmp_path, {"shop/settings.py": f"{STARTED}{statement}\n"})
-    application = yaml.safe_load(text_of(describe(root, None, "shop"), "../shop"))["application"]
-    assert application["environment"][name] is None
+    assert inspected(tmp_path, statement)["application"]["environment"][name] is None
+
+
+@pytest.mark.parametrize(
+    ("databases", "aliases", "required"),
+    [
+        ('{"default": {"HOST": env("DATABASE_SERVER")}}', {"DATABASE_SERVER": "DATABASE_HOST"}, []),
+        (
+            '{"crm": env.db("CRM_URL"), "default": env.db("MAIN_URL")}',
+            {"MAIN_URL": "DATABASE_URL"},
+            ["CRM_URL"],
+        ),
+        ('{"default": env.db()}\nDATABASES["crm"] = env.db("CRM_URL")', {}, ["CRM_URL"]),
+        ('{"default": env.db(), "old": {"HOST": env("DB_HOST")}}', {}, ["DB_HOST"]),
+        (
+            '{"default": {"USER": env("LOGIN")}}\n'
+            'DATABASES["b"] = {**DATABASES["default"], "HOST": env("B")}',
+            {"LOGIN": "DATABASE_USER"},
+            ["B"],
+        ),
+    ],
+)
+def test_only_the_default_database_is_connected(tmp_path, databases, aliases, required):
+    application = inspected(tmp_path, f"DATABASES = {databases}")["application"]
+    assert application.get("aliases", {}) == aliases
+    assert [name for name, value in application["environment"].items() if value is None] == required
 
 
 @pytest.mark.real_programs
