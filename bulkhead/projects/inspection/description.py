@@ -41,6 +41,10 @@ class Description:
         if text not in self.remarks:
             self.remarks.append(text)
 
+    def unprefixed(self, variable: str) -> str:
+        """The variable's name without Django's or the project's prefix. Any other may name a service."""
+        return variable.removeprefix("DJANGO_").removeprefix(f"{self.application['name'].value.upper()}_")
+
     def names(self) -> set[str]:
         """Variables that the application gets from this description."""
         parts: tuple[Mapping[str, Line], ...] = (self.settings, self.secrets, self.aliases, self.varying)

@@ -24,7 +24,7 @@ def decide(settings: Settings, description: Description) -> None:
         for node in ast.walk(statement.value):
             variable = settings.read(Part(node, statement))
             if variable and variable.name not in PROVIDED | description.names():
-                names = [re.sub(f"^(DJANGO|{project.upper()})_", "", variable.name)]
+                names = [description.unprefixed(variable.name)]
                 names += [statement.name] if node is statement.value else []
                 if value := _value(variable, names, project):
                     description.varying[variable.name] = Line(value, "a guess from its name")

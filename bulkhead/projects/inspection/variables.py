@@ -16,7 +16,9 @@ from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.environment import Variable, constant
 from bulkhead.projects.inspection.settings import Part, Settings, in_production
 
-_SITE = re.compile(r"(.*_)?(SITE|BASE|ROOT|PUBLIC|APP|FRONTEND)_?(URL|ROOT|URI|DOMAIN)|(SITE|ROOT)_URL")
+_SITE = re.compile(r"((.*_)?SITE|BASE|ROOT|PUBLIC|APP|FRONTEND)_?(URL|ROOT|URI|DOMAIN)")
+# With a prefix, such as PAYPAL_, it selects another service's sandbox.
+_STAGE = re.compile(r"((APP|DEPLOY|DEPLOYMENT|RUN|SERVER|SITE)_)?[A-Z]+(_NAME|_TYPE)?")
 _LOCALHOST = re.compile(r"(https?://)?(localhost|127\.0\.0\.1|0\.0\.0\.0)(:\d+)?(/?)")
 # Required variables whose names say what they are.
 # With another prefix, such as LEGACY_ or MQTT_, they may be another service's.
@@ -32,7 +34,8 @@ _BOOLEAN = re.compile(
 )
 # Required keys that no other service issues. A random value for any other would only fail later.
 _OWN_KEY = re.compile(
-    r"(DJANGO_)?SECRET_KEY|(\w+_)?((FERNET|ENCRYPTION)_KEY|JWT_(SECRET|SECRET_KEY|SIGNING_KEY))"
+    r"SECRET_KEY|(\w+_)?FERNET_KEY|((FIELD|DATA|DB)_)?ENCRYPTION_KEY"
+    r"|(SIMPLE_)?JWT_(SECRET|SECRET_KEY|SIGNING_KEY)"
 )
 _RANDOM = "random, unless you put a value into secrets.yml"
 
@@ -58,7 +61,8 @@ def secret_key(settings: Settings, description: Description) -> None:
 
 def debug(settings: Settings, description: Description) -> None:
     """Prefers the project's own variables, which often decide more than DEBUG."""
-    for variable in (*_unconditional(settings), *settings.variables("DEBUG")):
+    stages = (variable for variable in _unconditional(settings) if _is_stage(variable, description))
+    for variable in (*stages, *settings.variables("DEBUG")):
         if STAGE.fullmatch(variable.name) and DEVELOPMENT.fullmatch(str(variable.default)):
             description.settings[variable.name] = Line(
                 "production", f"a guess; its default is {variable.default}"
@@ -74,6 +78,10 @@ def debug(settings: Settings, description: Description) -> None:
             description.settings[variable.name] = Line("0")
         elif variable.is_required:
             description.settings.setdefault(variable.name, Line(_Unset(), "required"))
+
+
+def _is_stage(variable: Variable, description: Description) -> bool:
+    return _STAGE.fullmatch(description.unprefixed(variable.name)) is not None
 
 
 def traced(settings: Settings, description: Description) -> None:
@@ -151,7 +159,8 @@ def site(settings: Settings, description: Description) -> None:
             description.state(f'{name} = f"https://{{ALLOWED_HOSTS[0]}}{url[2] or ""}"\n')
     for variable in _unconditional(settings):
         local = _LOCALHOST.fullmatch(variable.default) if isinstance(variable.default, str) else None
-        if local and _SITE.fullmatch(variable.name) and variable.name not in description.names():
+        names = (variable.name, description.unprefixed(variable.name))
+        if local and any(map(_SITE.fullmatch, names)) and variable.name not in description.names():
             value = f"{'https://' if local[1] else ''}{_FIRST}{local[4]}"
             description.varying[variable.name] = Line(value, "a guess from its name")
 
@@ -183,7 +192,7 @@ def _provide(variables: Iterable[Variable], settings: Settings, description: Des
             description.aliases[name] = Line(f"DATABASE_{field[1]}")
         elif _BROKER.fullmatch(name) and "celery" in description.application:
             description.aliases[name] = Line("CELERY_BROKER_URL")
-        elif _OWN_KEY.fullmatch(name):
+        elif _OWN_KEY.fullmatch(description.unprefixed(name)):
             description.secrets[name] = Line(None, _RANDOM)
         elif is_secret(name) and variable.kind not in ("int", "float", "bool"):
             description.secrets[name] = Line(None)

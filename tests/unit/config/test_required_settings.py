@@ -81,6 +81,37 @@ def test_only_the_default_database_is_connected(tmp_path, databases, aliases, re
     assert [name for name, value in application["environment"].items() if value is None] == required
 
 
+@pytest.mark.parametrize(
+    ("name", "default", "is_set"),
+    [
+        ("OLLAMA_BASE_URL", "http://localhost:11434", False),
+        ("SHOP_BASE_URL", "http://localhost:8000", True),
+        ("PAYPAL_MODE", "sandbox", False),
+        ("PLAID_ENV", "development", False),
+        ("DJANGO_ENV", "development", True),
+        ("APP_ENV", "dev", True),
+    ],
+)
+def test_variable_of_another_service_keeps_its_default(tmp_path, name, default, is_set):
+    description = inspected(tmp_path, f'VALUE = os.getenv("{name}", "{default}")')
+    assert (
+        name in description["application"]["environment"] | description["application_environment"]
+    ) is is_set
+
+
+def test_key_of_another_service_is_never_generated(tmp_path):
+    own, issued = (
+        ["FIELD_ENCRYPTION_KEY", "SHOP_JWT_SECRET"],
+        ["SUPABASE_JWT_SECRET", "PAYPAL_ENCRYPTION_KEY"],
+    )
+    statements = "".join(f'{name} = env("{name}")\n' for name in own + issued)
+    application = inspected(tmp_path, statements)["application"]
+    assert (application["secrets"], application["supplied_secrets"]) == (
+        ["SECRET_KEY", *own, *issued],
+        issued,
+    )
+
+
 @pytest.mark.real_programs
 def test_check_and_deploy_name_all_missing_values(project, capsys):  # noqa: F811
     describe_with(project, UNSET)
