@@ -210,9 +210,21 @@ def _unconditional(settings: Settings) -> Iterator[Variable]:
     """Variables of the statements that always run in production."""
     for statement in settings.statements:
         if not statement.scope and all(_is_debug_off(*test) for test in statement.tests):
+            uses = dict(filter(None, map(_strict_use, ast.walk(statement.value))))
             for node in ast.walk(statement.value):
                 if variable := settings.read(Part(node, statement)):
-                    yield variable
+                    fails = node in uses and variable.kind in ("get", "getenv") and variable.default is None
+                    yield variable._replace(is_required=True, kind=uses[node]) if fails else variable
+
+
+def _strict_use(node: ast.AST) -> tuple[ast.AST, str] | None:
+    """The operand and its type, if None would fail: `int(getenv("A"))`, `getenv("A").split()`."""
+    match node:
+        case ast.Call(func=ast.Name("int" | "float" as kind), args=[operand]):
+            return operand, kind
+        case ast.Attribute(value=operand):
+            return operand, "str"
+    return None
 
 
 def _is_debug_off(condition: ast.expr, outcome: bool) -> bool:

@@ -44,6 +44,8 @@ def run_import(cluster, text):
         ('RATES = env.json("RATES")', "RATES"),
         ('SENDER = os.environ["SENDER"]', "SENDER"),
         ('TOKEN_DAYS = env.int("TOKEN_DAYS")', "TOKEN_DAYS"),
+        ('TOKEN_DAYS = int(os.getenv("TOKEN_DAYS"))', "TOKEN_DAYS"),
+        ('ADMINS = os.environ.get("ADMINS").split(",")', "ADMINS"),
         ('KAFKA = env.list("KAFKA_HOSTS")', "KAFKA_HOSTS"),
         ('MQTT = env("MQTT_BROKER_URL")', "MQTT_BROKER_URL"),
         ('MQTT = env("BROKER_URL")', "BROKER_URL"),
@@ -54,6 +56,13 @@ def run_import(cluster, text):
 )
 def test_inspection_invents_no_value(tmp_path, statement, name):
     assert inspected(tmp_path, statement)["application"]["environment"][name] is None
+
+
+@pytest.mark.parametrize(
+    "value", ['int(os.getenv("A", 1))', 'int(os.getenv("A") or 1)', 'os.getenv("A") and int(os.getenv("A"))']
+)
+def test_variable_with_a_fallback_is_not_required(tmp_path, value):
+    assert "A" not in inspected(tmp_path, f"A = {value}")["application"]["environment"]
 
 
 @pytest.mark.parametrize(
