@@ -15,6 +15,18 @@ _FOR_PRODUCTION = re.compile(r"prod(uction)?|release|deploy")
 _FOR_DEVELOPMENT = re.compile(
     r"(.*[-_])?(dev(el(op(ment)?)?|container)?|local|test(s|ing)?|ci|lint|docs|debug)([-_].*)?"
 )
+# Options of package managers that can precede the subcommand.
+_WITH_VALUE = (
+    "-C",
+    "-P",
+    "--cache-dir",
+    "--cwd",
+    "--dir",
+    "--directory",
+    "--prefix",
+    "--project",
+    "--python",
+)
 _LONGEST_VALUE = 10_000  # a variable can double with each line
 
 
@@ -105,7 +117,8 @@ def after(words: list[str], program: str, *subcommands: str) -> list[str] | None
             break
         if re.fullmatch(rf"(.*/)?({program})", word):
             rest = words[index + 1 :]
-            first = next((argument for argument in rest if not argument.startswith("-")), "")
+            operands = (argument for last, argument in pairwise(["", *rest]) if last not in _WITH_VALUE)
+            first = next((argument for argument in operands if not argument.startswith("-")), "")
             if first in subcommands:
                 return [argument for argument in rest if argument is not first]
     return None

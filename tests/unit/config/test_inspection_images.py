@@ -54,6 +54,8 @@ def described(root, dockerfile, files=None, settings=""):
         ("ARG A\nARG B=s3\nRUN uv sync --group ${A:-web} ${B:+--extra ${B}} ${A:+--extra dev}", "s3,web"),
         ('RUN if [ "$DEV" ]; then pip install .[dev,s3]; else pip install .[s3]; fi', "s3"),
         ('RUN sh -c "pip install .[s3]"', "s3"),
+        ("RUN pip --cache-dir /cache install .[s3] && uv --directory /app sync --group web", "s3,web"),
+        ("RUN poetry -C /app install -E s3", "s3"),
         (STAGES, "s3"),
         (
             "FROM python AS production\nRUN pip install .[s3]\nFROM python AS docs\nRUN pip install .[dev]",
