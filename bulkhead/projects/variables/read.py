@@ -15,7 +15,11 @@ _COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 # The titles of Heroku and Dokku, the warnings of their command lines, and a shell's prompt.
 _TITLE = re.compile(r"(===|=====>|----->) .*|\s*[\u203a\u00bb!$] .*")
 # A value that is nothing but a reference. No quoting or format makes it a real value.
-_REFERENCE = re.compile(r"\$[A-Z_][A-Z0-9_]*|\$\{[A-Za-z_][^{}]*\}|\$\(\w+ .*\)")
+_REFERENCE = re.compile(
+    r"\$[A-Z_][A-Z0-9_]*|\$\{[A-Za-z_][^{}]*\}|\$\(\w+( .*)?\)"
+    r"|\$?\{\{[^{}]+\}\}|<%=.+%>"  # templates of Railway, GitHub Actions, Ansible and Kamal 1
+    r"|op://.+|encrypted:[\w+/=]{40,}|ENC\[AES256_GCM,.+\]"  # 1Password, dotenvx and SOPS
+)
 
 
 def variables(

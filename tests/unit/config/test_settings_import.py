@@ -88,6 +88,19 @@ def test_ambiguous_input_is_refused_without_its_value(content, place):
 
 
 @pytest.mark.parametrize(
+    "value",
+    [
+        *("${{shared.SECRET_KEY}}", "{{ vault_key }}", "<%= ENV['KEY'] %>", "$(KEY)", "op://shop/django/key"),
+        *("encrypted:" + "BDq/+9" * 20, "ENC[AES256_GCM,data:AA==,iv:AA==,tag:AA==,type:str]"),
+    ],
+)
+def test_template_or_ciphertext_is_not_a_value(value):
+    for text in (f"SECRET_KEY={value}", json.dumps({"SECRET_KEY": value})):
+        with pytest.raises(SettingsError, match="SECRET_KEY"):
+            variables(text.encode(), ".env")
+
+
+@pytest.mark.parametrize(
     ("name", "value"),
     [
         ("RENDER_API_KEY", "rk_123"),
