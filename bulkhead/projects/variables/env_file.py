@@ -17,6 +17,7 @@ _BY_LINE = ("django-environ", "python-decouple")  # they know no value of severa
 _LITERAL = (*_BY_LINE, "python-dotenv")  # they leave $NAME as it is
 _COMMAND = re.compile(r"\$\([^)]{1,1000}\)|`[^`]+`")
 _REFERENCE = re.compile(rf"{_COMMAND.pattern}|\$\{{|\$[A-Z_][A-Z0-9_]*\b|\A\$[A-Za-z_]\w*(/|\Z)")
+_TWO_ASSIGNMENTS = re.compile(rf"""{START}=[^\s'"]*[ \t]+(export[ \t]+)?[A-Z_][A-Z0-9_]*=""")
 _KEY_CHARACTER = r"[a-z0-9!@#$%^&*(_=+)-]"  # of Django's get_random_secret_key()
 _GENERATED_KEY = re.compile(rf"(django-insecure-)?{_KEY_CHARACTER}{{50}}")
 _KEY = re.compile(rf"(?!\$|.*\$\$){_KEY_CHARACTER}+")
@@ -24,6 +25,7 @@ _KEY = re.compile(rf"(?!\$|.*\$\$){_KEY_CHARACTER}+")
 _EXPORT = "import the running site's environment (docs/settings.md)"
 _NOT_AN_ENTRY = "Correct the line, or put # before it. A value of several lines needs quotes."
 _AMBIGUOUS = f"Name the old site's loader with --loader ({', '.join(LOADERS)}), or {_EXPORT}."
+_SEVERAL = "Write one variable on each line, or put the value in quotes."
 _UNKNOWN = f"Write the final value, in single quotes if it has $ or `. Or {_EXPORT}."
 
 
@@ -81,6 +83,8 @@ def _value(name: str, entry: str, earlier: Mapping[str, str], loader: str | None
         raise SettingsError(f"{name} is longer than 128 KiB", hint="Keep such data in a file.")
     if loader:
         return _named(name, entry, earlier, loader)
+    if _TWO_ASSIGNMENTS.match(entry):
+        raise SettingsError(f"a shell would read {name} as several variables", hint=_SEVERAL)
     readings = _readings(entry, earlier)
     is_quoted = entry.partition("=")[2].lstrip().startswith(("'", '"'))
     if not readings or (is_quoted and readings.keys() <= {*_BY_LINE}):

@@ -23,6 +23,8 @@ UNNAMED = {
     r"'a\nb'": r"a\nb",
     '"one\ntwo"': "one\ntwo",
     "5$": "5$",
+    '"1 C=2"': "1 C=2",
+    **dict.fromkeys(("1 C=2", "1; export C=2")),
     "${B}2": "bb2",
     "https://h/?a=1&b=2": "https://h/?a=1&b=2",
     **dict.fromkeys(("x7$$k2", r"\$q8w", "${E:-Shop}", "horse #1 staple", r'"a\nb"', r"'a\\b'", "'${B}x'")),
