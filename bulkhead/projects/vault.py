@@ -88,7 +88,7 @@ def _with_name(own: Inventory, name: str, *, yes: bool) -> tuple[Path, str]:
             f"{name} is a plain setting, in {VARYING[0]}.",
             hint=f"Remove it first: {own.command_line('settings.unset', name, '--no-restart')}",
         )
-    file, text = described(own, secrets=[name], supplied=True)
+    file, text = described(own, secrets=[name], supplied=[name])
     print(unknown)
     if name in (own.application.get("environment") or ()):
         print("As a secret, it is removed from application.environment.")

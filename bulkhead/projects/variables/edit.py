@@ -154,17 +154,17 @@ def described(
     own: Inventory,
     *,
     secrets: Collection[str],
-    supplied: bool = False,
+    supplied: Collection[str],
     plain: Mapping[str, str] | None = None,
 ) -> tuple[Path, str]:
     """The description's file, and its text with these secrets' names and plain values. Writes nothing.
-    `supplied`: no environment may generate a value for the secrets."""
+    `supplied`: those of the secrets for which no environment may generate a value."""
     file, path = _description(own)
     description = YamlFile(file)
     description.put(plain or {}, *path, "environment", without_comment=_PLACEHOLDER)
-    for key in ("secrets", "supplied_secrets") if supplied else ("secrets",):
+    for key, names in (("secrets", secrets), ("supplied_secrets", supplied)):
         present = set(own.application.get(key) or ())
-        description.extend([name for name in secrets if name not in present], *path, key)
+        description.extend([name for name in names if name not in present], *path, key)
     description.remove({*secrets} & {*(own.application.get("environment") or ())}, *path, "environment")
     return file, description.text
 

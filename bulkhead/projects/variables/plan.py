@@ -42,6 +42,7 @@ _SESSION_KEYS = ("SECRET_KEY", "DJANGO_SECRET_KEY")
 class Plan:
     secrets: dict[str, str] = field(default_factory=dict)
     plain: dict[str, str] = field(default_factory=dict)
+    supplied: list[str] = field(default_factory=list)  # new secrets, which no environment may generate
     left_out: dict[str, list[str]] = field(default_factory=dict)  # names, by the reason
     overruled: list[str] = field(default_factory=list)  # left out for another literal value
     old_services: list[str] = field(default_factory=list)  # imported, because the description asks for them
@@ -76,6 +77,7 @@ def decide(
             plan.secrets[name] = value
         else:
             plan.left_out.setdefault("a secret cannot be empty", []).append(name)
+    plan.supplied = [name for name in plan.secrets if name not in secrets and name not in _SESSION_KEYS]
     return plan
 
 

@@ -31,7 +31,7 @@ def operate(
     own, secrets = inventory.load(select), vault.opened()
     varying, placeholders = own.variables.get("application_environment") or {}, edit.placeholders(own)
     plan = decide(variables, own.application, varying, placeholders)
-    file, description = edit.described(own, secrets=plan.secrets, plain=plan.plain)
+    file, description = edit.described(own, secrets=plan.secrets, supplied=plan.supplied, plain=plan.plain)
     parent = own.footprint.identifier(APPLICATION_SECRETS)
     present = secrets.values.get(parent) or {}
     values = {name: Verbatim(text) if first_template(text) else text for name, text in plan.secrets.items()}

@@ -178,6 +178,7 @@ def test_import_completes_a_new_project(tmp_path, monkeypatch):
     bulkhead("settings.import", str(tmp_path / ".env"), "--yes")  # again
     application = yaml.safe_load(file.read_text())["application"]
     assert application["secrets"] == ["DJANGO_SECRET_KEY", "API_KEY", "SECRET_KEY", "NO"]
+    assert application["supplied_secrets"] == ["API_KEY", "NO"]
     assert application["environment"]["TZ"] == "UTC"
     assert re.findall("#.*", file.read_text()) == re.findall("#.*", before)
     assert not [path for path in project.rglob("*") if path.is_file() and b"hunter" in path.read_bytes()]
