@@ -94,10 +94,15 @@ def _warnings(plan: Plan, own: inventory.Inventory, doubts: Mapping[str, str]) -
         "the description has another value, which stays. To change it, use settings.set": plan.overruled,
         "may point to the old database, broker or cache, but the description asks for it": plan.old_services,
     }
+    secrets, supplied = (own.application.get(key) or () for key in ("secrets", "supplied_secrets"))
+    key = next((name for name in secrets if name.endswith("SECRET_KEY")), None)
+    generated = sorted({*secrets} - {*supplied, *plan.secrets, key})
+    names_by_text["not imported. A generated key cannot read what the old site encrypted or signed"] = (
+        generated
+    )
     for name, text in doubts.items():
         if name in plan.secrets or name in plan.plain:
             names_by_text.setdefault(text, []).append(name)
     yield from (f"{', '.join(names)}: {text}." for text, names in names_by_text.items() if names)
-    key = next((name for name in own.application.get("secrets") or () if name.endswith("SECRET_KEY")), None)
     if key and key not in plan.secrets:
         yield f"there is no {key} to import, so the old site's logins will not be valid."

@@ -1,5 +1,6 @@
 """A required setting has no value until the operator gives one. No host is contacted."""
 
+import re
 import shutil
 
 import pytest
@@ -169,6 +170,13 @@ def test_import_keeps_chosen_values_and_warns(project, capsys):  # noqa: F811
     run_import(project, "VAT_RATE=1\nEDITED=1\nCHOSEN=1\n")
     assert project.deployed()["values"].items() >= {"VAT_RATE": "0", "EDITED": "7", "CHOSEN": "0"}.items()
     assert "Warning: VAT_RATE, EDITED, CHOSEN" in capsys.readouterr().out
+
+
+@pytest.mark.real_programs
+def test_import_warns_of_a_key_that_stays_generated(project, capsys):  # noqa: F811
+    run_import(project, "API_KEY=k\n")
+    run_import(project, "SIGNUP=true\n")
+    assert re.findall(r"Warning: (.*?):", capsys.readouterr().out) == ["MAILER", "MAILER"]
 
 
 @pytest.mark.real_programs
