@@ -284,6 +284,19 @@ def test_what_cannot_load_is_refused_in_the_plan(move, form, script, options, ca
     assert re.search(cause, refusal.value.message)
 
 
+@pytest.mark.parametrize("form", FORMATS)
+def test_hint_for_a_function_that_needs_the_search_path_works(move, db1, form):
+    script = f"""{PUBLIC} CREATE EXTENSION unaccent;
+        CREATE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT unaccent($1)';
+        CREATE INDEX ON django_migrations (plain(app));"""
+    move.dump(script, form)
+    with pytest.raises(RefusedError, match="unaccent") as refusal:
+        move.plan()
+    move.dump(script + refusal.value.hint.split("`")[1].replace("NAME", "plain"), form)
+    move.load()
+    assert db1.sql("SELECT plain('é')") == "e"
+
+
 @pytest.mark.parametrize(
     ("form", "saved", "cause"),
     [

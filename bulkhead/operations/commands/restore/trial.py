@@ -145,6 +145,11 @@ def _hint(kind: str, name: str, is_absent: bool, target: TargetEnvironment) -> s
             f"The cluster has no locale {name.removeprefix('pg_catalog.')}. In the old database or in a "
             'plain dump, remove that COLLATE, or use one of ICU, such as "en-US-x-icu".'
         )
+    if kind in ("relation", "type", "function") and "." not in name:  # pg_dump itself names every schema
+        return (
+            f"A function uses {name} without its schema, and a dump loads with an empty search_path. In the "
+            "old database, run `ALTER FUNCTION NAME SET search_path FROM CURRENT`, and dump again."
+        )
     if kind in ("relation", "type", "function", "schema"):
         return "Dump the whole database, without --table or --schema."
     return "Change or remove this in the old database or in a plain dump."
