@@ -2,6 +2,7 @@
 
 import re
 import shutil
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -188,3 +189,13 @@ def test_import_edits_files_with_cr_line_ends(project):  # noqa: F811
     run_import(project, "SIGNUP=true\nAPI_KEY=k\n")
     deployed = project.deployed()
     assert (deployed["values"]["SIGNUP"], deployed["secrets"]) == ("true", {"MAILER": "x", "API_KEY": "k"})
+
+
+@pytest.mark.real_programs
+def test_import_parses_the_description_a_fixed_number_of_times(project, monkeypatch):  # noqa: F811
+    compose = Mock(wraps=yaml.compose)
+    monkeypatch.setattr(yaml, "compose", compose)
+    run_import(project, "".join(f"F_{number}=true\nK_{number}=value-{number}\n" for number in range(1000)))
+    assert compose.call_count < 50
+    deployed = project.deployed()
+    assert (deployed["values"]["F_999"], deployed["secrets"]["K_999"]) == ("true", "value-999")
