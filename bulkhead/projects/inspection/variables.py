@@ -11,19 +11,19 @@ from bulkhead.config.sources.ansible_values import is_secret
 from bulkhead.node.app_check.addresses import EXAMPLE, LOCAL, SITE_SETTING
 from bulkhead.node.app_check.basic import IMPORT_PATH, is_own_key
 from bulkhead.node.app_check.variables import DEVELOPMENT, STAGE, SWITCH
-from bulkhead.projects.inspection import redis
+from bulkhead.projects.inspection import database, redis
 from bulkhead.projects.inspection.description import Description, Line
 from bulkhead.projects.inspection.environment import Variable, constant
 from bulkhead.projects.inspection.settings import Part, Settings, in_production
 
-_SITE = re.compile(r"(.*_)?(SITE|BASE|ROOT|PUBLIC|APP|FRONTEND)_?(URL|ROOT|URI|DOMAIN)|(SITE|ROOT)_URL")
+_SITE = re.compile(r"((.*_)?SITE|BASE|ROOT|PUBLIC|APP|FRONTEND)_?(URL|ROOT|URI|DOMAIN)")
+# With a prefix, such as PAYPAL_, it selects another service's sandbox.
+_STAGE = re.compile(r"((APP|DEPLOY|DEPLOYMENT|RUN|SERVER|SITE)_)?[A-Z]+(_NAME|_TYPE)?")
 _LOCALHOST = re.compile(r"(https?://)?(localhost|127\.0\.0\.1|0\.0\.0\.0)(:\d+)?(/?)")
 # Required variables whose names say what they are.
 # With another prefix, such as LEGACY_ or MQTT_, they may be another service's.
-_KNOWN = {
-    r"(?:DJANGO_)?(?:DATABASE|DB|POSTGRES)_(URL|HOST|PORT|NAME|USER|PASSWORD)": "DATABASE_{}",
-    r"(?:DJANGO_)?(?:\w*CELERY_)?BROKER_(URL)": "CELERY_BROKER_{}",
-}
+_DATABASE = re.compile(r"(?:DJANGO_)?(?:DATABASE|DB|POSTGRES)_(URL|HOST|PORT|NAME|USER|PASSWORD)")
+_BROKER = re.compile(r"(DJANGO_)?(\w*CELERY_)?BROKER_URL")
 _FIRST = "{{ public_hosts | first }}"
 _HOSTS = "{{ public_hosts | join(',') }}"
 _JSON_HOSTS = '["{{ public_hosts | join(\'", "\') }}"]'
@@ -34,7 +34,8 @@ _BOOLEAN = re.compile(
 )
 # Required keys that no other service issues. A random value for any other would only fail later.
 _OWN_KEY = re.compile(
-    r"(DJANGO_)?SECRET_KEY|(\w+_)?((FERNET|ENCRYPTION)_KEY|JWT_(SECRET|SECRET_KEY|SIGNING_KEY))"
+    r"SECRET_KEY|(\w+_)?FERNET_KEY|((FIELD|DATA|DB)_)?ENCRYPTION_KEY"
+    r"|(SIMPLE_)?JWT_(SECRET|SECRET_KEY|SIGNING_KEY)"
 )
 _RANDOM = "random, unless you put a value into secrets.yml"
 
@@ -60,7 +61,8 @@ def secret_key(settings: Settings, description: Description) -> None:
 
 def debug(settings: Settings, description: Description) -> None:
     """Prefers the project's own variables, which often decide more than DEBUG."""
-    for variable in (*_unconditional(settings), *settings.variables("DEBUG")):
+    stages = (variable for variable in _unconditional(settings) if _is_stage(variable, description))
+    for variable in (*stages, *settings.variables("DEBUG")):
         if STAGE.fullmatch(variable.name) and DEVELOPMENT.fullmatch(str(variable.default)):
             description.settings[variable.name] = Line(
                 "production", f"a guess; its default is {variable.default}"
@@ -76,6 +78,10 @@ def debug(settings: Settings, description: Description) -> None:
             description.settings[variable.name] = Line("0")
         elif variable.is_required:
             description.settings.setdefault(variable.name, Line(_Unset(), "required"))
+
+
+def _is_stage(variable: Variable, description: Description) -> bool:
+    return _STAGE.fullmatch(description.unprefixed(variable.name)) is not None
 
 
 def traced(settings: Settings, description: Description) -> None:
@@ -153,7 +159,8 @@ def site(settings: Settings, description: Description) -> None:
             description.state(f'{name} = f"https://{{ALLOWED_HOSTS[0]}}{url[2] or ""}"\n')
     for variable in _unconditional(settings):
         local = _LOCALHOST.fullmatch(variable.default) if isinstance(variable.default, str) else None
-        if local and _SITE.fullmatch(variable.name) and variable.name not in description.names():
+        names = (variable.name, description.unprefixed(variable.name))
+        if local and any(map(_SITE.fullmatch, names)) and variable.name not in description.names():
             value = f"{'https://' if local[1] else ''}{_FIRST}{local[4]}"
             description.varying[variable.name] = Line(value, "a guess from its name")
 
@@ -162,7 +169,7 @@ def required(settings: Settings, description: Description) -> None:
     """Other variables without which the settings do not load."""
     variables = list(_unconditional(settings))
     optional = {variable.name for variable in variables if not variable.is_required}
-    _provide((variable for variable in variables if variable.name not in optional), description)
+    _provide((variable for variable in variables if variable.name not in optional), settings, description)
 
 
 def refusals(settings: Settings, description: Description) -> None:
@@ -172,18 +179,20 @@ def refusals(settings: Settings, description: Description) -> None:
             case ast.UnaryOp(op=ast.Not(), operand=value) | ast.Compare(left=value, ops=[ast.Is()]):
                 variable = settings.direct(value, refusal._replace(tests=()))
                 if variable and not variable.default:
-                    _provide([variable], description)
+                    _provide([variable], settings, description)
 
 
-def _provide(variables: Iterable[Variable], description: Description) -> None:
+def _provide(variables: Iterable[Variable], settings: Settings, description: Description) -> None:
+    of_other_databases = database.of_other_databases(settings)
     for variable in variables:
         name = variable.name
         if name in PROVIDED or name in description.names():
             continue
-        known = [to.format(end[1]) for pattern, to in _KNOWN.items() if (end := re.fullmatch(pattern, name))]
-        if known:
-            description.aliases[name] = Line(known[0])
-        elif _OWN_KEY.fullmatch(name):
+        if (field := _DATABASE.fullmatch(name)) and name not in of_other_databases:
+            description.aliases[name] = Line(f"DATABASE_{field[1]}")
+        elif _BROKER.fullmatch(name) and "celery" in description.application:
+            description.aliases[name] = Line("CELERY_BROKER_URL")
+        elif _OWN_KEY.fullmatch(description.unprefixed(name)):
             description.secrets[name] = Line(None, _RANDOM)
         elif is_secret(name) and variable.kind not in ("int", "float", "bool"):
             description.secrets[name] = Line(None)
@@ -201,9 +210,21 @@ def _unconditional(settings: Settings) -> Iterator[Variable]:
     """Variables of the statements that always run in production."""
     for statement in settings.statements:
         if not statement.scope and all(_is_debug_off(*test) for test in statement.tests):
+            uses = dict(filter(None, map(_strict_use, ast.walk(statement.value))))
             for node in ast.walk(statement.value):
                 if variable := settings.read(Part(node, statement)):
-                    yield variable
+                    fails = node in uses and variable.kind in ("get", "getenv") and variable.default is None
+                    yield variable._replace(is_required=True, kind=uses[node]) if fails else variable
+
+
+def _strict_use(node: ast.AST) -> tuple[ast.AST, str] | None:
+    """The operand and its type, if None would fail: `int(getenv("A"))`, `getenv("A").split()`."""
+    match node:
+        case ast.Call(func=ast.Name("int" | "float" as kind), args=[operand]):
+            return operand, kind
+        case ast.Attribute(value=operand):
+            return operand, "str"
+    return None
 
 
 def _is_debug_off(condition: ast.expr, outcome: bool) -> bool:

@@ -1,6 +1,8 @@
 """A required setting has no value until the operator gives one. No host is contacted."""
 
+import re
 import shutil
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -22,6 +24,11 @@ INVENTED = """\
 """
 
 
+def inspected(directory, statement):
+    root = write(directory, {"shop/settings.py": f"{STARTED}{statement}\n"})
+    return yaml.safe_load(text_of(describe(root, None, "shop"), "../shop"))
+
+
 def describe_with(cluster, settings):
     cluster.write(SHARED, DESCRIPTION.replace("  secrets:", f"{settings}  secrets:"))
 
@@ -39,16 +46,81 @@ def run_import(cluster, text):
         ('RATES = env.json("RATES")', "RATES"),
         ('SENDER = os.environ["SENDER"]', "SENDER"),
         ('TOKEN_DAYS = env.int("TOKEN_DAYS")', "TOKEN_DAYS"),
+        ('TOKEN_DAYS = int(os.getenv("TOKEN_DAYS"))', "TOKEN_DAYS"),
+        ('ADMINS = os.environ.get("ADMINS").split(",")', "ADMINS"),
         ('KAFKA = env.list("KAFKA_HOSTS")', "KAFKA_HOSTS"),
         ('MQTT = env("MQTT_BROKER_URL")', "MQTT_BROKER_URL"),
+        ('MQTT = env("BROKER_URL")', "BROKER_URL"),
+        ('SEARCH = env("DATABASE_SERVER")', "DATABASE_SERVER"),
         ('LEGACY = env("LEGACY_DB_HOST")', "LEGACY_DB_HOST"),
         ('DEBUG = os.environ["TIER"] == "dev"', "TIER"),
     ],
 )
 def test_inspection_invents_no_value(tmp_path, statement, name):
-    root = write(tmp_path, {"shop/settings.py": f"{STARTED}{statement}\n"})
-    application = yaml.safe_load(text_of(describe(root, None, "shop"), "../shop"))["application"]
-    assert application["environment"][name] is None
+    assert inspected(tmp_path, statement)["application"]["environment"][name] is None
+
+
+@pytest.mark.parametrize(
+    "value", ['int(os.getenv("A", 1))', 'int(os.getenv("A") or 1)', 'os.getenv("A") and int(os.getenv("A"))']
+)
+def test_variable_with_a_fallback_is_not_required(tmp_path, value):
+    assert "A" not in inspected(tmp_path, f"A = {value}")["application"]["environment"]
+
+
+@pytest.mark.parametrize(
+    ("databases", "aliases", "required"),
+    [
+        ('{"default": {"HOST": env("DATABASE_SERVER")}}', {"DATABASE_SERVER": "DATABASE_HOST"}, []),
+        (
+            '{"crm": env.db("CRM_URL"), "default": env.db("MAIN_URL")}',
+            {"MAIN_URL": "DATABASE_URL"},
+            ["CRM_URL"],
+        ),
+        ('{"default": env.db()}\nDATABASES["crm"] = env.db("CRM_URL")', {}, ["CRM_URL"]),
+        ('{"default": env.db(), "old": {"HOST": env("DB_HOST")}}', {}, ["DB_HOST"]),
+        (
+            '{"default": {"USER": env("LOGIN")}}\n'
+            'DATABASES["b"] = {**DATABASES["default"], "HOST": env("B")}',
+            {"LOGIN": "DATABASE_USER"},
+            ["B"],
+        ),
+    ],
+)
+def test_only_the_default_database_is_connected(tmp_path, databases, aliases, required):
+    application = inspected(tmp_path, f"DATABASES = {databases}")["application"]
+    assert application.get("aliases", {}) == aliases
+    assert [name for name, value in application["environment"].items() if value is None] == required
+
+
+@pytest.mark.parametrize(
+    ("name", "default", "is_set"),
+    [
+        ("OLLAMA_BASE_URL", "http://localhost:11434", False),
+        ("SHOP_BASE_URL", "http://localhost:8000", True),
+        ("PAYPAL_MODE", "sandbox", False),
+        ("PLAID_ENV", "development", False),
+        ("DJANGO_ENV", "development", True),
+        ("APP_ENV", "dev", True),
+    ],
+)
+def test_variable_of_another_service_keeps_its_default(tmp_path, name, default, is_set):
+    description = inspected(tmp_path, f'VALUE = os.getenv("{name}", "{default}")')
+    assert (
+        name in description["application"]["environment"] | description["application_environment"]
+    ) is is_set
+
+
+def test_key_of_another_service_is_never_generated(tmp_path):
+    own, issued = (
+        ["FIELD_ENCRYPTION_KEY", "SHOP_JWT_SECRET"],
+        ["SUPABASE_JWT_SECRET", "PAYPAL_ENCRYPTION_KEY"],
+    )
+    statements = "".join(f'{name} = env("{name}")\n' for name in own + issued)
+    application = inspected(tmp_path, statements)["application"]
+    assert (application["secrets"], application["supplied_secrets"]) == (
+        ["SECRET_KEY", *own, *issued],
+        issued,
+    )
 
 
 @pytest.mark.real_programs
@@ -102,6 +174,13 @@ def test_import_keeps_chosen_values_and_warns(project, capsys):  # noqa: F811
 
 
 @pytest.mark.real_programs
+def test_import_warns_of_a_key_that_stays_generated(project, capsys):  # noqa: F811
+    run_import(project, "API_KEY=k\n")
+    run_import(project, "SIGNUP=true\n")
+    assert re.findall(r"Warning: (.*?):", capsys.readouterr().out) == ["MAILER", "MAILER"]
+
+
+@pytest.mark.real_programs
 def test_import_edits_files_with_cr_line_ends(project):  # noqa: F811
     project.write(SHARED, DESCRIPTION.replace("\n", "\r"))
     project.write(
@@ -110,3 +189,13 @@ def test_import_edits_files_with_cr_line_ends(project):  # noqa: F811
     run_import(project, "SIGNUP=true\nAPI_KEY=k\n")
     deployed = project.deployed()
     assert (deployed["values"]["SIGNUP"], deployed["secrets"]) == ("true", {"MAILER": "x", "API_KEY": "k"})
+
+
+@pytest.mark.real_programs
+def test_import_parses_the_description_a_fixed_number_of_times(project, monkeypatch):  # noqa: F811
+    compose = Mock(wraps=yaml.compose)
+    monkeypatch.setattr(yaml, "compose", compose)
+    run_import(project, "".join(f"F_{number}=true\nK_{number}=value-{number}\n" for number in range(1000)))
+    assert compose.call_count < 50
+    deployed = project.deployed()
+    assert (deployed["values"]["F_999"], deployed["secrets"]["K_999"]) == ("true", "value-999")

@@ -88,6 +88,19 @@ def test_ambiguous_input_is_refused_without_its_value(content, place):
 
 
 @pytest.mark.parametrize(
+    "value",
+    [
+        *("${{shared.SECRET_KEY}}", "{{ vault_key }}", "<%= ENV['KEY'] %>", "$(KEY)", "op://shop/django/key"),
+        *("encrypted:" + "BDq/+9" * 20, "ENC[AES256_GCM,data:AA==,iv:AA==,tag:AA==,type:str]"),
+    ],
+)
+def test_template_or_ciphertext_is_not_a_value(value):
+    for text in (f"SECRET_KEY={value}", json.dumps({"SECRET_KEY": value})):
+        with pytest.raises(SettingsError, match="SECRET_KEY"):
+            variables(text.encode(), ".env")
+
+
+@pytest.mark.parametrize(
     ("name", "value"),
     [
         ("RENDER_API_KEY", "rk_123"),
@@ -165,6 +178,7 @@ def test_import_completes_a_new_project(tmp_path, monkeypatch):
     bulkhead("settings.import", str(tmp_path / ".env"), "--yes")  # again
     application = yaml.safe_load(file.read_text())["application"]
     assert application["secrets"] == ["DJANGO_SECRET_KEY", "API_KEY", "SECRET_KEY", "NO"]
+    assert application["supplied_secrets"] == ["API_KEY", "NO"]
     assert application["environment"]["TZ"] == "UTC"
     assert re.findall("#.*", file.read_text()) == re.findall("#.*", before)
     assert not [path for path in project.rglob("*") if path.is_file() and b"hunter" in path.read_bytes()]
