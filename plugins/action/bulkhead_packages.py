@@ -26,7 +26,7 @@ DAY_SECONDS = 86_400
 
 # The module would install it too, but always updates the index first, and then fails under Mitogen.
 BINDINGS = "python3-apt"
-SCRIPT = Path(__file__).with_name("apt-install.sh")
+SCRIPT = Path(__file__).parents[2] / "roles/base/files/apt-install.sh"
 LOG = "/var/log/bulkhead-apt.log"
 # In its own session and with its own output, dpkg survives a lost connection. The next run waits for it.
 DETACHED = (

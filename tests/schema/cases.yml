@@ -377,12 +377,16 @@ add and remove a field with a default in the database:
   - {deploy: ['RemoveField("item", "stock")'], way: live}
 add a generated field, and remove it with its source:
   - deploy:
-      - AddField("item", "double", GeneratedField(expression=F("price") * 2, output_field=IntegerField(), db_persist=True))
+      - |
+        AddField("item", "double", GeneratedField(
+            expression=F("price") * 2, output_field=IntegerField(), db_persist=True))
     way: live
   - {deploy: ['RemoveField("item", "double"), RemoveField("item", "price")'], way: [live, pause]}
   - {deploy: [], way: ready}
 change the source of a kept generated column:
   - given:
-      - AddField("item", "double", GeneratedField(expression=F("price") * 2, output_field=IntegerField(), db_persist=True))
+      - |
+        AddField("item", "double", GeneratedField(
+            expression=F("price") * 2, output_field=IntegerField(), db_persist=True))
   - {deploy: ['RemoveField("item", "double")'], way: live}
   - {deploy: ['AlterField("item", "price", BigIntegerField())'], way: pause}

@@ -4,7 +4,7 @@
     files:
       - "{{ ['proxy-update'] | node_programs }}"
       - path: /usr/local/lib/bulkhead/apt-install.sh
-        content: "{{ lookup('ansible.builtin.file', role_path ~ '/../../plugins/action/apt-install.sh') }}\n"
+        source: apt-install.sh
         mode: "0755"
       - path: /etc/systemd/system/bulkhead-proxy-update.service
         template: bulkhead-proxy-update.service.j2

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs on a host for bulkhead_packages: apt-install.sh POLICY PACKAGE...
+# Runs on a host for bulkhead_packages and proxy-update: apt-install.sh POLICY PACKAGE...
 # POLICY is the exit code of policy-rc.d meanwhile. If it is empty, the host's own policy applies.
 # With BULKHEAD_UPGRADE set, it also upgrades those of the packages that are installed.
 set -eu
