@@ -39,6 +39,7 @@ COMMON = {
     "application",
     "application_suffix",
     applications.VARIABLE,
+    applications.SITE_PASSWORD,
 }
 
 # Variables that the rules check on every host, besides the options of its roles.

@@ -182,6 +182,7 @@ def test_password_and_redirect(operator):
         "site_login: {user: team, open_paths: [/webhooks/]}"
     )
     operator.pipe("it's é: {{ x", "bulkhead secrets.set site_password")
+    operator.run("bulkhead check")
     operator.run("bulkhead converge load_balancers")
     login.unlink()  # the next test converges
     response = operator.get("/a?b=c", Host=www)
@@ -232,8 +233,10 @@ def test_ci_deploys_in_maintenance_mode_and_an_operator_rolls_back(operator, tmp
         if "run" in step:
             assert as_ci(step["run"], **runner, **{name: values[name] for name in step["env"]}) == 0
     assert live_release() != before
-    shutil.rmtree(operator.project / ".releases")
+    store = shutil.move(operator.project / ".releases", tmp_path)
     operator.run("bulkhead rollback")
+    # The store also records which changes this checkout has applied, and the project is not in Git.
+    shutil.copytree(store, operator.project / ".releases", dirs_exist_ok=True)
     assert live_release() == before
     operator.run("bulkhead maintenance.on --allow 198.18.53.0/24,2001:db8::/32")
     assert operator.statuses() == [200] * 3
@@ -316,7 +319,7 @@ def test_operator_is_removed(operator):
 def test_lost_vault_is_recovered(operator):
     def on_hosts():
         backup_key = "grep -h cipher-pass /etc/pgbackrest/pgbackrest.conf"
-        return {shell(server, f"{backup_key}; grep ^SECRET_KEY= /etc/shop/environment") for server in SERVERS}
+        return {shell(server, f"{backup_key}; grep SECRET_KEY= /etc/shop/environment") for server in SERVERS}
 
     before, authority = on_hosts(), shell(FIRST, "cat /etc/bulkhead/pki/ca.crt")
     (operator.project / VARIABLES / "secrets.yml").unlink()

@@ -369,6 +369,15 @@ def test_project_for_three_hosts_passes_check(monkeypatch: pytest.MonkeyPatch) -
 
 
 @pytest.mark.real_programs
+def test_added_environment_passes_check_with_a_generated_login(monkeypatch: pytest.MonkeyPatch) -> None:
+    create(monkeypatch, 1)
+    run.add_environment("staging", Request("shop", "web.invalid", backups="none", notify="none"))
+    variables = inventory.load().variables
+    assert (variables["environment_name"], variables["site_login"]) == ("staging", {"user": "team"})
+    assert variables["site_password"]
+
+
+@pytest.mark.real_programs
 def test_single_host_keeps_uploads_on_its_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     create(monkeypatch, 1)
     settings = yaml.safe_load(Path("shop/inventories/production/group_vars/all/environment.yml").read_text())
