@@ -65,11 +65,16 @@ def use(model, keys, writer, registries):
     connection.check_constraints()
     for other in itertools.chain.from_iterable(map(concrete, registries)):
         for field in stored(other):
-            if field.is_relation and field.related_model._meta.db_table == model._meta.db_table:
+            if must_resolve(field) and field.related_model._meta.db_table == model._meta.db_table:
                 targets = field.related_model._base_manager.values(field.target_field.attname)
                 referring = other._base_manager.filter(**{f"{field.attname}__isnull": False})
                 dangling = referring.exclude(**{f"{field.attname}__in": targets})
                 assert not dangling.exists(), f"{field} refers to a deleted row"
+
+
+def must_resolve(field):
+    """False for a reference that outlives its row by design, as those of an audit log do."""
+    return field.is_relation and (field.db_constraint or field.remote_field.on_delete != models.DO_NOTHING)
 
 
 class Rows:
