@@ -22,7 +22,9 @@ def test_update_replaces_nginx_and_fails_no_request(cluster: Cluster) -> None:
 
     role = ["--module-name=include_role", "--args=name=base tasks_from=proxy_update.yml"]
     enabled = '--extra-vars={"base_unattended_security_updates": true}'
-    subprocess.run(["ansible", "app1", *role, enabled], cwd=FILES, stdin=subprocess.DEVNULL, check=True)
+    command = ["ansible", "app1", *role, enabled]
+    # Ansible refuses pytest's non-blocking stderr.
+    subprocess.run(command, cwd=FILES, stdin=subprocess.DEVNULL, capture_output=True, check=True)
     node(OUTDATE)
     old, invocation = buffer("MainPID"), buffer("InvocationID")
 
