@@ -187,7 +187,7 @@ def logged(host: testinfra.host.Host) -> list[dict[str, Any]]:
 
 def test_the_log_is_as_documented(host: testinfra.host.Host, address: str) -> None:
     """Checks the test's own request and all other entries in the log."""
-    path = f"/{uuid.uuid4()}"
+    path = f"/{uuid.uuid4().hex[:8]}"  # a longer one would be masked as a token
     run(host, ASK, address, 8404, path, "", False)
     lines = poll_until(
         lambda: logged(host),

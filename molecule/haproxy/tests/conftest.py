@@ -6,7 +6,7 @@ import ssl
 from collections.abc import Iterator
 
 import pytest
-from haproxy_nodes import BLOCK, MARKS, Client, Host, node, pools_up, wait_until
+from haproxy_nodes import BLOCK, MARKS, Client, Host, node, pools_up, servers, wait_until
 
 
 @pytest.fixture(scope="session")
@@ -48,3 +48,11 @@ def well(lb1: Host, lb2: Host, back1: Host, back2: Host) -> Iterator[None]:
         balancer.check_output(f"{BLOCK} list | while read -r kind key _; do {BLOCK} remove $kind $key; done")
     for balancer in (lb1, lb2):
         wait_until("all pools are up", lambda host=balancer: pools_up(host))
+
+
+@pytest.fixture
+def primary_on_back2(well: None, lb1: Host, back1: Host, back2: Host) -> None:
+    """For tests that take back1 away. Without a database primary, every request would be held."""
+    back1.check_output("echo replica | tee /run/sample/role")
+    back2.check_output("echo primary | tee /run/sample/role")
+    wait_until("back2 is the primary", lambda: servers(lb1)["postgres_primary/back2"] == "UP")

@@ -254,7 +254,7 @@ def test_unready_server_gets_no_requests_until_it_is_ready(client: Client, lb1: 
     wait_until("back1 serves", lambda: client.get().said["server"] == "back1")
 
 
-@pytest.mark.usefixtures("well")
+@pytest.mark.usefixtures("primary_on_back2")
 def test_dead_server_fails_no_read(client: Client, back1: Host) -> None:
     back1.check_output("systemctl stop sample")
     responses = [client.get() for _ in range(10)]

@@ -34,12 +34,14 @@ def test_crashed_request_is_retried_elsewhere_and_ends_steering(client: Client) 
     assert responding(client) == BOTH
 
 
+@pytest.mark.usefixtures("primary_on_back2")
 def test_drained_server_is_never_preferred(client: Client, lb1: Host) -> None:
     lb1.check_output(f"{MARKS} drain back1")
     assert lb1.run(f"{MARKS} prefer back1 600").rc == 2
     assert responding(client) == {"back2"}
 
 
+@pytest.mark.usefixtures("primary_on_back2")
 def test_dead_server_fails_no_request(client: Client, back1: Host) -> None:
     back1.check_output("systemctl stop sample")
     assert client.get(method="POST").said["server"] == "back2"
