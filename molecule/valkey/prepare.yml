@@ -22,3 +22,11 @@
     - name: Install the library that Django's cache uses
       bulkhead_packages:
         name: python3-redis
+
+- name: The caches
+  hosts: caches
+  gather_facts: false
+  tasks:
+    - name: Install nftables, with which a test partitions the primary
+      bulkhead_packages:
+        name: nftables

@@ -276,7 +276,7 @@ def main(arguments: list[str]) -> int:
     actions.add_parser("watch")
     actions.add_parser("status")
     actions.add_parser("wait").add_argument("--wait", type=int, default=180, metavar="SECONDS")
-    actions.add_parser("call").add_argument("words", nargs=argparse.REMAINDER, metavar="WORD")
+    actions.add_parser("call").add_argument("command", nargs=argparse.REMAINDER, metavar="WORD")
     options = parser.parse_args(arguments)
     settings = settings_of(SUFFIX)
     valkey, members = clients(settings, SUFFIX)
@@ -288,7 +288,7 @@ def main(arguments: list[str]) -> int:
         if options.action == "status":
             print(json.dumps(status(valkey, members)))
         else:
-            reply = valkey.call(*options.words)
+            reply = valkey.call(*options.command)
             print(reply if isinstance(reply, str) else json.dumps(reply))
     except (SilentError, RefusedError) as error:
         print(f"valkey-member: {error}", file=sys.stderr)

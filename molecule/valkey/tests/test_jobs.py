@@ -38,8 +38,9 @@ def test_partitioned_primary_refuses_jobs_before_it_steps_down() -> None:
         f"add rule ip partition in iif != lo ip saddr {others} drop"
     )
     push = "/usr/local/lib/bulkhead/valkey-member call RPUSH partitioned job"
+    pushes = f"for _ in $(seq 100); do {push} >/dev/null || break; sleep 0.2; done 2>&1"
     try:
-        error = on_node(old, f"nft '{rules}'; while {push} >/dev/null; do sleep 0.2; done 2>&1")
+        error = on_node(old, f"nft '{rules}' && {pushes}")
     finally:
         on_node(old, "nft delete table ip partition")
     assert "NOREPLICAS" in error
