@@ -324,7 +324,12 @@ def test_lost_vault_is_recovered(operator):
     before, authority = on_hosts(), shell(FIRST, "cat /etc/bulkhead/pki/ca.crt")
     (operator.project / VARIABLES / "secrets.yml").unlink()
     operator.run("bulkhead secrets")
+    # Only the operator knows this secret, and the inventory is invalid without it.
+    (receiver := operator.project / VARIABLES / "receiver.yml").write_text(
+        "monitor_secrets: {team: 'http://127.0.0.1:9/'}"
+    )
     assert "postgres_backup_key" in operator.run("bulkhead converge", code=RefusedError.exit_code)
+    receiver.unlink()
     assert shell(FIRST, "cat /etc/bulkhead/pki/ca.crt") == authority
 
     (operator.project / ".vault-password").unlink()
