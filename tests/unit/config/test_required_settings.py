@@ -1,5 +1,7 @@
 """A required setting has no value until the operator gives one. No host is contacted."""
 
+# ruff: noqa: F811 - pytest passes the imported fixture `project` as an argument
+
 import re
 import shutil
 from unittest.mock import Mock
@@ -124,7 +126,7 @@ def test_key_of_another_service_is_never_generated(tmp_path):
 
 
 @pytest.mark.real_programs
-def test_check_and_deploy_name_all_missing_values(project, capsys):  # noqa: F811
+def test_check_and_deploy_name_all_missing_values(project, capsys):
     describe_with(project, UNSET)
     project.write("inventories/production/group_vars/all/secrets.yml", "application_secrets: {}\n")
     for command in ("check", "settings"):
@@ -136,14 +138,14 @@ def test_check_and_deploy_name_all_missing_values(project, capsys):  # noqa: F81
 
 
 @pytest.mark.real_programs
-def test_missing_secret_is_named(project, capsys):  # noqa: F811
+def test_missing_secret_is_named(project, capsys):
     project.write("inventories/production/group_vars/all/secrets.yml", "application_secrets: {}\n")
     project.run("settings", code=2)
     assert "MAILER" in capsys.readouterr().err
 
 
 @pytest.mark.real_programs
-def test_each_environment_can_supply_its_own_value(project):  # noqa: F811
+def test_each_environment_can_supply_its_own_value(project):
     describe_with(project, UNSET)
     shutil.copytree(project.root / "inventories/production", project.root / "inventories/staging")
     project.run("settings.set", "VAT_RATE=0.25", "SENTRY_DSN=")
@@ -155,7 +157,7 @@ def test_each_environment_can_supply_its_own_value(project):  # noqa: F811
 
 @pytest.mark.real_programs
 @pytest.mark.parametrize("settings", [UNSET, INVENTED])
-def test_import_replaces_placeholders(project, settings):  # noqa: F811
+def test_import_replaces_placeholders(project, settings):
     describe_with(project, settings)
     run_import(project, "VAT_RATE=0.25\nREQUIRE_2FA=True\nSENTRY_DSN=https://k@h/1\n")
     deployed = project.deployed()
@@ -165,7 +167,7 @@ def test_import_replaces_placeholders(project, settings):  # noqa: F811
 
 
 @pytest.mark.real_programs
-def test_import_keeps_chosen_values_and_warns(project, capsys):  # noqa: F811
+def test_import_keeps_chosen_values_and_warns(project, capsys):
     describe_with(project, INVENTED)
     run_import(project, "VAT_RATE=0\n")
     run_import(project, "VAT_RATE=1\nEDITED=1\nCHOSEN=1\n")
@@ -174,14 +176,14 @@ def test_import_keeps_chosen_values_and_warns(project, capsys):  # noqa: F811
 
 
 @pytest.mark.real_programs
-def test_import_warns_of_a_key_that_stays_generated(project, capsys):  # noqa: F811
+def test_import_warns_of_a_key_that_stays_generated(project, capsys):
     run_import(project, "API_KEY=k\n")
     run_import(project, "SIGNUP=true\n")
     assert re.findall(r"Warning: (.*?):", capsys.readouterr().out) == ["MAILER", "MAILER"]
 
 
 @pytest.mark.real_programs
-def test_import_edits_files_with_cr_line_ends(project):  # noqa: F811
+def test_import_edits_files_with_cr_line_ends(project):
     project.write(SHARED, DESCRIPTION.replace("\n", "\r"))
     project.write(
         "inventories/production/group_vars/all/secrets.yml", "application_secrets:\r  MAILER: x\rz: 1\r"
@@ -192,7 +194,7 @@ def test_import_edits_files_with_cr_line_ends(project):  # noqa: F811
 
 
 @pytest.mark.real_programs
-def test_import_parses_the_description_a_fixed_number_of_times(project, monkeypatch):  # noqa: F811
+def test_import_parses_the_description_a_fixed_number_of_times(project, monkeypatch):
     compose = Mock(wraps=yaml.compose)
     monkeypatch.setattr(yaml, "compose", compose)
     run_import(project, "".join(f"F_{number}=true\nK_{number}=value-{number}\n" for number in range(1000)))
