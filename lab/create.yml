@@ -221,6 +221,7 @@
         {{ ['--systemd=always', '--pids-limit=32768', '--cap-add=NET_ADMIN,NET_RAW,SYS_ADMIN,SYS_NICE']
            + (['--cgroupns=private'] if lab_podman_version is version('4.4', '<') else [])
            + (['--volume=' ~ lab_container ~ '.disk:/disk'] if lab_disk_megabytes is defined else [])
+           + (lab_loop_devices if lab_disk_megabytes is defined or previews is defined else [])
            + (['--env=LAB_COPY_LIBRARIES=1'] if 'load_balancers' in group_names else [])
            + (['--sysctl'] | product(lab_sysctls | default([])) | map('join', '=') | list)
            + ['localhost/bulkhead-' ~ lab_image | default('node') ~ ':latest']
@@ -233,6 +234,8 @@
             '--tmpfs=/memory:exec,mode=0700,size=' ~ (node_memory_megabytes + 64) ~ 'm',
             'localhost/bulkhead-kernel:latest', '/usr/local/lib/lab/start', '--memory=' ~ node_memory_megabytes]
            + (['--disk'] | product(lab_disks | default([])) | map('join', '=') | list) }}
+    # For the disks of previews.
+    lab_loop_devices: [--device=/dev/loop-control, "--device-cgroup-rule=b 7:* rwm", --cap-add=MKNOD]
     # Only shared volumes without a filer.
     lab_volumes: >-
       {{ volumes | rejectattr('filer', 'defined') | rejectattr('local', 'defined') | map(attribute='id')

@@ -10,6 +10,7 @@
     - role: release
     - role: gunicorn
     - role: repository_ssh
+    - role: previews
   tasks:
     - name: Repeat this for the additional applications
       ansible.builtin.include_tasks: tasks/application.yml

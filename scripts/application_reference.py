@@ -44,6 +44,8 @@ TITLES = {
     "Cloud": "`cloud`",
     "ExtraPort": "An entry of `cloud.extra_ports`",
     "HostGroup": "A group of hosts of `cloud`",
+    "Previews": "`previews`",
+    "ProductionData": "`previews.production_data`",
     "SiteLogin": "`site_login`",
     "ReleaseBucket": "`release_s3`",
     "BackupBucket": "`backup_s3`",

@@ -6,10 +6,12 @@ win, wherever they are set. A Django setting could not do that: Celery may not r
 
 from __future__ import annotations
 
+import os
 import time
 from typing import Any
 
 from celery.app.base import Celery
+from celery.app.utils import Settings
 from kombu.exceptions import OperationalError
 from kombu.transport import pyamqp
 
@@ -61,3 +63,6 @@ def _connection_for_write(app: Any, *args: Any, **kwargs: Any) -> Any:
 
 pyamqp.Connection.Channel = _Channel
 Celery.connection_for_write = _connection_for_write
+# A preview has no broker and no worker. An attribute of the class wins over any configuration.
+if "BULKHEAD_PREVIEW" in os.environ:
+    Settings.task_always_eager = True

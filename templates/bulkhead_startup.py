@@ -17,6 +17,7 @@ _ON_DISK = (
     "django.core.files.storage.filesystem.FileSystemStorage",
 )
 _STORAGE = "bulkhead_storage.Storage"
+_MAIL_TO_LOG = "django.core.mail.backends.console.EmailBackend"
 
 
 def _use_bucket(settings: object) -> None:
@@ -52,6 +53,23 @@ def _allow_idle_transactions(settings: object) -> None:
             options["options"] = f"-c idle_in_transaction_session_timeout=0 {own}".strip()
 
 
+def _isolate_preview(settings: object) -> None:
+    """Replaces the settings that name production or reach its users, wherever the project has set them."""
+    name, values = os.environ.get("BULKHEAD_PREVIEW"), vars(settings)
+    if not name:
+        return
+    values["ALLOWED_HOSTS"] = [*values["ALLOWED_HOSTS"], name]
+    values.update(SESSION_COOKIE_DOMAIN=None, CSRF_COOKIE_DOMAIN=None, MEDIA_ROOT=os.environ["MEDIA_ROOT"])
+    if values.get("MAILERS"):
+        values["MAILERS"] = {alias: {"BACKEND": _MAIL_TO_LOG} for alias in values["MAILERS"]}
+    else:
+        values["EMAIL_BACKEND"] = _MAIL_TO_LOG
+    storages = values.get("STORAGES", {})
+    backend = storages.get("default", {}).get("BACKEND", "")
+    if values.get("UPLOADS_REPLACE_STORAGE") or backend.startswith(("storages.", _STORAGE)):
+        values["STORAGES"] = {**storages, "default": {"BACKEND": _ON_DISK[0]}}
+
+
 def _adapt_settings(conf: ModuleType) -> None:
     load = conf.Settings.__init__
 
@@ -59,6 +77,7 @@ def _adapt_settings(conf: ModuleType) -> None:
         load(settings, *args, **kwargs)
         _use_bucket(settings)
         _allow_idle_transactions(settings)
+        _isolate_preview(settings)
 
     conf.Settings.__init__ = load_with_defaults
 

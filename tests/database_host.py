@@ -32,7 +32,7 @@ from bulkhead.node.probes import database_copy as probe
 probe.LIVE_SOCKET = sys.argv[2]
 if int(sys.argv[3]) < 17:
     probe.OPTIONS = probe.OPTIONS.replace("-c event_triggers=off", "")
-    probe._COLLATION = probe._COLLATION.replace("datlocale", "daticulocale")
+    probe.COLLATION = probe.COLLATION.replace("datlocale", "daticulocale")
 importlib.import_module(f"bulkhead.node.probes.{sys.argv[1]}").main(json.load(sys.stdin))"""
 
 

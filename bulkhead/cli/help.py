@@ -56,6 +56,7 @@ PLACEHOLDERS = {
 }
 COMMAND_PLACEHOLDERS = {
     ("deploy", "source"): "DIRECTORY",
+    ("preview.up", "source"): "DIRECTORY",
     ("new", "app"): "SOURCE",
     ("converge", "limit"): "PATTERN",
     ("db.restore", "into"): "HOST",
@@ -123,6 +124,9 @@ EXAMPLES = {
     "logs": "app_servers --errors --since 10m",
     "new": "shop --hosts 192.0.2.11,192.0.2.12,192.0.2.13 --app ../shop",
     "patch": "databases --dry-run",
+    "preview.down": "new-checkout",
+    "preview.up": "new-checkout",
+    "previews": "",
     "queues": "--json",
     "recover": "--to '2026-12-22 14:05 UTC' --dry-run",
     "releases": "--json",

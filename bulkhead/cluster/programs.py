@@ -51,6 +51,10 @@ class Program(str):
             return shlex.join([posixpath.basename(self), *map(str, arguments)])
         return shlex.join(self.argv(*arguments))
 
+    def as_root(self, *arguments: object) -> str:
+        """For `Connections.follow`, which adds no sudo."""
+        return self.command(*arguments) if is_restricted() else f"sudo -n -- {self.command(*arguments)}"
+
     def run(
         self,
         runner: Runner,

@@ -10,6 +10,7 @@ from pydantic_core import PydanticCustomError
 from bulkhead.config.backups import BackupBucket, UploadsBucket
 from bulkhead.config.cloud import Cloud, ReleaseBucket
 from bulkhead.config.description.forms import HeaderName, ProjectPath, PublicName
+from bulkhead.config.previews import Previews
 from bulkhead.config.schema import Model, Name, NonNegative, Positive, Text, form
 from bulkhead.config.site import SiteLogin
 
@@ -157,6 +158,7 @@ class Environment(Lenient):
         False, description="Redirects the other `public_names` to the first, except those of a pool's route."
     )
     site_login: SiteLogin | None = Field(None, description="A password for the whole site, as for staging.")
+    previews: Previews | None = Field(None, description="Slots for [previews of branches](previews.md).")
     maintenance_page: ProjectPath | None = Field(
         None, description="Your HTML file for maintenance mode.", examples=["maintenance.html"]
     )

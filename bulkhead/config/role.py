@@ -5,16 +5,23 @@ import os
 from bulkhead.errors import SettingsError
 
 VARIABLE = "BULKHEAD_ROLE"
-ADMIN, DEPLOYER, VIEWER = "admin", "deployer", "viewer"
+ADMIN, DEPLOYER, PREVIEWER, VIEWER = "admin", "deployer", "previewer", "viewer"
 ACCOUNT = "bulkhead-entry"  # restricted keys log in to it (role base)
 _READING = ("status", "logs", "releases", "ledger", "queues", "dashboard")
-COMMANDS = {VIEWER: _READING, DEPLOYER: (*_READING, "deploy", "rollback")}
+_PREVIEWS = ("previews", "preview.up", "preview.down")
+COMMANDS = {
+    VIEWER: (*_READING, "previews"),
+    PREVIEWER: _PREVIEWS,
+    DEPLOYER: (*_READING, "deploy", "rollback", *_PREVIEWS),
+}
 
 
 def current() -> str:
     role = os.environ.get(VARIABLE) or ADMIN
     if role not in (ADMIN, *COMMANDS):
-        raise SettingsError(f"{VARIABLE} is {role!r}.", hint=f"Set it to {ADMIN}, {DEPLOYER} or {VIEWER}.")
+        raise SettingsError(
+            f"{VARIABLE} is {role!r}.", hint=f"Set it to {ADMIN}, {DEPLOYER}, {PREVIEWER} or {VIEWER}."
+        )
     return role
 
 

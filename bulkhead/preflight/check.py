@@ -25,6 +25,7 @@ from bulkhead.preflight import (
     object_stores,
     operators,
     pools,
+    previews,
     secrets,
     settings,
     variables,
@@ -53,6 +54,7 @@ RULES = (
     certificates.check,
     acme.check,
     dns_failover.check,
+    previews.check,
     arguments.check,
     applications.check,
 )

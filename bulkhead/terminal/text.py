@@ -1,5 +1,7 @@
 """Formats text for a terminal."""
 
+from collections.abc import Sequence
+
 
 def plural(count: int, noun: str) -> str:
     """`1 host`, `2 hosts`."""
@@ -14,3 +16,10 @@ def printable(text: str) -> str:
         character if character.isprintable() else character.encode("unicode_escape").decode()
         for character in text
     )
+
+
+def columns(rows: Sequence[Sequence[str]]) -> list[str]:
+    """A line for each row, with aligned and printable cells."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    padded = ((cell.ljust(width) for cell, width in zip(row, widths, strict=True)) for row in rows)
+    return [printable("  ".join(cells).rstrip()) for cells in padded]

@@ -63,7 +63,7 @@ def test_every_role_has_a_scenario_that_checks_idempotence(role: Path) -> None:
         **dict.fromkeys(("builder", "release", "gunicorn", "celery", "repository_ssh"), "cluster"),
         **dict.fromkeys(("etcd", "postgres", "rabbitmq", "keepalived", "firewall"), "cluster"),
         **dict.fromkeys(("pgbackrest", "fencing", "restore"), "backups"),
-        **dict.fromkeys(("monitor", "exporters", "journal_upload", "volume_backups"), "defaults"),
+        **dict.fromkeys(("monitor", "exporters", "journal_upload", "volume_backups", "previews"), "defaults"),
         **dict.fromkeys(("dns_failover", "garage"), "dead_host"),
     }
     own = load(ROOT / "molecule" / shared.get(role.name, role.name) / "molecule.yml")

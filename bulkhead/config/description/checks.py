@@ -11,7 +11,7 @@ OF_SETTINGS = (
     *("load", "overlay", "debug", "sqlite", "secret_key", "published_secret", "database_url", "django"),
     *("localhost", "site_address", "address", "mail", "sessions", "local_cache", "eager_tasks"),
     *("uploads", "overwritten_uploads", "own_storage", "local_files", "unwritable"),
-    *("development", "open_permissions", "unset", "empty", "env_file", "incomplete"),
+    *("development", "open_permissions", "preview_cookies", "unset", "empty", "env_file", "incomplete"),
 )
 OF_PAGES = ("page", "redirect", "asset", "mixed_content", "no_page")
 # These have no effect. `bulkhead check` warns of them.

@@ -13,6 +13,7 @@ from bulkhead.node.errors import Forbidden
 HOST = r"\w[\w.-]{0,252}"
 RELEASE = r"[0-9a-f]{12}"
 MAX_REQUEST_BYTES = 5_000_000
+DEPLOYER, PREVIEWER, VIEWER = "deployer", "previewer", "viewer"
 
 
 @dataclass(frozen=True)
@@ -28,7 +29,7 @@ class Caller:
 
     key: str
     name: str
-    is_deployer: bool
+    role: str
     applications: list[Application]  # those that they may use
     is_limited: bool  # the cluster has others
     host: dict[str, Any]  # `node_address`, `disks`, `logins` and `deploys`
@@ -43,8 +44,11 @@ class Caller:
         every = [Application(**application) for application in settings["applications"]]
         names = operator["applications"]
         own = [application for application in every if names is None or application.name in names]
-        is_deployer = operator["role"] == "deployer"
-        return cls(key, operator["name"], is_deployer, own, len(own) < len(every), settings)
+        return cls(key, operator["name"], operator["role"], own, len(own) < len(every), settings)
+
+    @property
+    def is_deployer(self) -> bool:
+        return self.role == DEPLOYER
 
     def require_deployer(self) -> None:
         if not self.is_deployer:

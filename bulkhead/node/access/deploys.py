@@ -2,45 +2,26 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import re
-import shutil
 import subprocess
 import sys
-from collections.abc import Sequence
 from typing import Any
 
 from bulkhead.node import build_unit, instance, launch
 from bulkhead.node.access import tickets
 from bulkhead.node.access.caller import HOST, RELEASE, Application, Caller, items, number, read_request, text
 from bulkhead.node.errors import Forbidden
+from bulkhead.node.relay import LAUNCHERS, MAX_ORDER_BYTES, read_order, relay, relay_build
 
-LAUNCHERS = "/usr/local/lib/bulkhead"
 ACTIONS = (
     *("receive", "configure", "check", "analyse", "migrate", "gate", "clean-up", "after", "mark", "lease"),
     *("start", "flip", "pause", "close", "reopen", "stop-old", "finish", "revert"),
 )
-MAX_ORDER_BYTES = 50_000_000
 HOLD = r"experimental-mode on; set var proc\.(?:held|paused)_until(\.\w+)? expr date\(\d\d?\)"
 PATH = r"/[^\0-\x1f]{0,2000}"
 NAME = r"[\w.:\[\]-]{1,255}"
-
-
-def _relay(command: Sequence[str], request: object, *, with_rest: bool = False) -> None:
-    """Runs the command with a line of JSON, and then the rest of the caller's input. Exits with its code."""
-    with subprocess.Popen(command, stdin=subprocess.PIPE) as process:
-        assert process.stdin is not None
-        with contextlib.suppress(BrokenPipeError), process.stdin:
-            process.stdin.write(json.dumps(request).encode() + b"\n")
-            if with_rest:
-                shutil.copyfileobj(sys.stdin.buffer, process.stdin)
-    sys.exit(process.returncode)
-
-
-def _order() -> dict[str, Any]:
-    return dict(json.loads(sys.stdin.buffer.readline(MAX_ORDER_BYTES)))
 
 
 def release(caller: Caller, application: Application, arguments: list[str]) -> None:
@@ -58,7 +39,7 @@ def release(caller: Caller, application: Application, arguments: list[str]) -> N
     if args.action == "after" and (not own["after"] or args.command != own["after"]):
         raise Forbidden("application.after differs from the host's; an admin must converge")
     command = [*launch.command(f"{LAUNCHERS}/release{application.suffix}"), *arguments]
-    _relay(command, _release_input(args.action), with_rest=args.action == "receive")
+    sys.exit(relay(command, _release_input(args.action), with_rest=args.action == "receive"))
 
 
 def _release_input(action: str) -> Any:
@@ -67,7 +48,7 @@ def _release_input(action: str) -> Any:
 
     match action:
         case "receive":
-            order = _order()
+            order = read_order()
             if not order["layers"]:
                 raise Forbidden("a deployer may only send a release that has layers")
             return order
@@ -89,33 +70,20 @@ def _release_input(action: str) -> Any:
 
 
 def build(caller: Caller, application: Application, arguments: list[str]) -> None:
-    """The build program reads the order as the application's build user, in its sandbox."""
     tickets.require(caller)
     (action,) = arguments
-    command = [*launch.command(f"{LAUNCHERS}/build-release"), text(action, "about|missing|python|lock|build")]
-    if action == "about":
-        _relay(command, None)
     builder = caller.host["deploys"]["applications"][application.name]["builder"]
     if not builder:
         raise Forbidden("this host is no builder")
     properties = build_unit.hiding_releases(application.name) if builder["shares_host"] else []
-    unit = build_unit.argv(
-        command,
-        user=builder["user"],
-        home=builder["directory"],
-        suffix=application.suffix,
-        seconds=build_unit.TIMEOUT_SECONDS,
-        properties=properties if action == "build" else (),
-    )
-    secrets = {name: str(value) for name, value in builder["secrets"].items()}
-    _relay(unit, _order() | {"secrets": secrets}, with_rest=True)
+    sys.exit(relay_build(action, builder, application.suffix, properties))
 
 
 def marks(caller: Caller, application: Application, arguments: list[str]) -> None:
     tickets.require(caller)
     action, server, seconds = arguments
     checked = [text(action, "prefer"), text(server, HOST), text(seconds, r"\d{1,5}")]
-    _relay([*launch.command(f"{LAUNCHERS}/haproxy-marks{application.suffix}"), *checked], None)
+    sys.exit(relay([*launch.command(f"{LAUNCHERS}/haproxy-marks{application.suffix}"), *checked], None))
 
 
 def require_holds(caller: Caller, commands: list[str]) -> None:

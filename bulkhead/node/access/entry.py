@@ -17,8 +17,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from bulkhead.node.access import deploys, status
-from bulkhead.node.access.caller import Application, Caller, items, number, read_request, text
+from bulkhead.node.access import deploys, previews, status
+from bulkhead.node.access.caller import PREVIEWER, Application, Caller, items, number, read_request, text
 from bulkhead.node.errors import Forbidden
 
 SETTINGS = Path("/etc/bulkhead/entry.json")  # role base
@@ -129,7 +129,11 @@ def run(caller: Caller, command: str) -> None:
     if arguments[:1] == ["--ticket"]:
         caller, arguments = replace(caller, ticket=arguments[1]), arguments[2:]
     name, *arguments = arguments or [""]
-    if program := re.fullmatch(rf"({'|'.join(PROGRAMS)})(-\w+)?", name):
+    if name in previews.COMMANDS:
+        previews.COMMANDS[name](caller, arguments)
+    elif caller.role == PREVIEWER:
+        raise Forbidden(f"the key of {caller.name} can only manage previews")
+    elif program := re.fullmatch(rf"({'|'.join(PROGRAMS)})(-\w+)?", name):
         PROGRAMS[program[1]](caller, caller.application(program[2] or ""), arguments)
     elif name in COMMANDS:
         COMMANDS[name](caller, arguments)

@@ -52,6 +52,7 @@ class Site:
     names: Sequence[str]  # public
     host_count: int  # that run the application
     has_workers: bool
+    previews_domain: str = ""
 
     @cached_property
     def values(self) -> list[Value]:

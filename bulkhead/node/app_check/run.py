@@ -10,6 +10,7 @@ from typing import Any
 from bulkhead.node.app_check import (
     addresses,
     basic,
+    cookies,
     database,
     draft,
     exposure,
@@ -31,7 +32,7 @@ RULES = (
         state.storage,
     ),
     *(addresses.mail, exposure.development, exposure.open_permissions, exposure.django_checks),
-    *(database.own_url, database.current_site),
+    *(database.own_url, database.current_site, cookies.shared_with_previews),
 )
 MIN_SECRET_LENGTH = 8  # a shorter value would also match ordinary words
 

@@ -55,7 +55,7 @@ OMITTED = {
 OUTSIDE_EXTENSIONS = """
     SELECT {column} FROM {catalog} AS o WHERE NOT EXISTS (
         SELECT FROM pg_depend WHERE classid = o.tableoid AND objid = o.oid AND deptype = 'e')"""
-_COLLATION = """
+COLLATION = """
     SELECT CASE datlocprovider WHEN 'i' THEN datlocale ELSE 'C' END FROM pg_database
     WHERE datname = current_database()"""
 # Without those of extensions. The number of rows is exact only between a load and ANALYZE.
@@ -141,7 +141,7 @@ def inspect(database: str, socket: str = "") -> dict[str, Any]:
             ),
             "migrations": _migrations(server, path),
             "search_path": path,
-            "collation": server.column(_COLLATION)[0],
+            "collation": server.column(COLLATION)[0],
         }
 
 

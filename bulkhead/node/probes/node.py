@@ -45,7 +45,12 @@ def units(settings: Settings) -> dict[str, Any]:
     listed = json.loads(output("systemctl", "list-units", "--state=failed,running", "--output=json"))
     states = {unit["unit"]: unit["active"] for unit in listed}
     return {
-        "failed": [unit for unit, state in states.items() if state == "failed"],
+        # A preview raises no alert.
+        "failed": [
+            unit
+            for unit, state in states.items()
+            if state == "failed" and not unit.startswith("bulkhead-preview")
+        ],
         "services": {unit: states.get(unit) or state_of(unit) for unit in settings["services"]},
     }
 

@@ -44,8 +44,8 @@ def as_application(
             **files[settings.DIRECT],
         },
         "cwd": tree / "app",
-        "user": node.application,
-        "group": node.application,
+        "user": node.user,
+        "group": node.user,
         "extra_groups": node.groups,
         "umask": 0o027,
     }

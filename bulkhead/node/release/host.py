@@ -31,6 +31,7 @@ States = dict[tuple[Service, str], tuple[str, str]]  # of a service and a releas
 class ApplicationHost:
     def __init__(self, settings: Mapping[str, Any], roles: Sequence[dict[str, Any]]) -> None:
         self.application: str = settings["application"]
+        self.user: str = settings.get("user", self.application)  # a preview has its own
         self.directory = pathlib.Path(settings["directory"])
         self.releases = self.directory / "releases"
         self.current_link = self.directory / "current"

@@ -31,8 +31,8 @@ def create(node: ApplicationHost, tree: pathlib.Path) -> None:
         with contextlib.suppress(subprocess.SubprocessError):
             subprocess.run(
                 ["mkdir", "--parents", target],
-                user=node.application,
-                group=node.application,
+                user=node.user,
+                group=node.user,
                 extra_groups=[],
                 stderr=subprocess.DEVNULL,
                 timeout=VOLUME_SECONDS,

@@ -110,7 +110,7 @@ def migrate(
 
 def await_gate(node: ApplicationHost) -> None:
     """Returns when the paused migration waits, or has succeeded without waiting."""
-    files, called = _gate(node), time.time()
+    files, called = gate_of(node), time.time()
     has_started = False
     while True:
         waited = time.time() - called
@@ -223,13 +223,13 @@ def _query(
     return response
 
 
-def _gate(node: ApplicationHost) -> Gate:
+def gate_of(node: ApplicationHost) -> Gate:
     return Gate(node.runtime.with_name(f"bulkhead-migration-{node.runtime.name}"))
 
 
 def _decide(node: ApplicationHost, decision: str) -> None:
     """The first decision stands."""
-    files = _gate(node)
+    files = gate_of(node)
     if files.is_attended():
         with contextlib.suppress(FileExistsError), files.decision.open("x") as file:
             os.fchmod(file.fileno(), 0o644)
@@ -239,7 +239,7 @@ def _decide(node: ApplicationHost, decision: str) -> None:
 @contextlib.contextmanager
 def _attended(node: ApplicationHost) -> Iterator[Gate]:
     """Holds the gate for one migration, and leaves its result for `await_gate`."""
-    files = _gate(node)
+    files = gate_of(node)
     files.directory.mkdir(parents=True, exist_ok=True)
     files.directory.chmod(0o755)
     if files.is_attended():

@@ -13,16 +13,19 @@ from bulkhead.node.release.host import ApplicationHost
 
 
 def enter(node: ApplicationHost) -> None:
-    """Runs this program again in the application's slice, with the same process id and terminal.
+    enter_slice(slice_of(node.application), f"{node.application} command")
+
+
+def enter_slice(name: str, description: str) -> None:
+    """Runs this program again in the slice, with the same process id and terminal.
 
     If a unit has started it, it stays there, so that the unit's limits apply and a stop reaches it.
     """
-    name = slice_of(node.application)
     if "INVOCATION_ID" in os.environ or not (UNITS / name).exists():  # systemd-run sets it too
         return
     options = ["--scope", "--quiet", "--collect", "--expand-environment=no", f"--slice={name}"]
     # The default description is the command line, which may contain a secret.
-    options += [f"--description={node.application} command", "--property=OOMPolicy=continue"]
+    options += [f"--description={description}", "--property=OOMPolicy=continue"]
     command = ["systemd-run", *options, "--", *sys.orig_argv]
     os.execv("/usr/bin/systemd-run", command)  # noqa: S606 - exec keeps the caller's PID and signals
 

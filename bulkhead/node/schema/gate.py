@@ -1,6 +1,6 @@
 """Where a migration waits for its pause: a directory that root and the application's Python share.
 
-The directory is root's. The application can write only the file `progress`.
+The directory is root's. The application can write only the files `progress` and `timings`.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ class Gate:
         self.request = directory / "request.json"
         self.progress = directory / "progress"
         self.decision = directory / "decision"
+        self.timings = directory / "timings"  # exists only in a preview (timings.py)
         self.result = directory / "result"  # only if the command has ended without a decision
 
     def is_attended(self) -> bool:

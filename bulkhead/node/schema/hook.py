@@ -26,6 +26,7 @@ from bulkhead.node.schema.journal import Journal
 from bulkhead.node.schema.plan import PAUSE, READY, UNFIT
 from bulkhead.node.schema.record import DATA, MIGRATION, Change, Record
 from bulkhead.node.schema.shape import shapes
+from bulkhead.node.schema.timings import Timings
 
 STRANGER_SECONDS = 60  # background work has stopped meanwhile
 DDL = re.compile(r"\b(CREATE|ALTER)\b", re.IGNORECASE)
@@ -151,6 +152,7 @@ class Deploy:
         if plan.way != READY:
             print(f"Restore point: {self.restore_point}", flush=True)
         if analysis.running or analysis.record.changes:
+            self.timings = Timings(connection, self.files.timings)
             self.executor.apply_migration = self.apply_migration
         if not is_paused or not all(_can_share_transaction(connection, step) for step in migrations or ()):
             self.waiter.run(self.turn)
@@ -199,7 +201,7 @@ class Deploy:
         is_atomic = _is_atomic(connection, migration)
 
         def attempt() -> Any:
-            with _atomic_if(connection, is_atomic):
+            with _atomic_if(connection, is_atomic), self.timings.measured(name):
                 journal = Journal(connection, name, self.restore_point if self.analysis.running else None)
                 replaces = [".".join(key) for key in migration.replaces]
                 journal.add(Change(MIGRATION, name, old=self.parent(migration), names=replaces))

@@ -12,7 +12,7 @@ from bulkhead.errors import FailedError, SettingsError
 from bulkhead.node.release.runs import Record, name_of
 from bulkhead.operations.releases.manifest import PROGRAM
 from bulkhead.operations.tiers.application.runs import gather
-from bulkhead.terminal.text import printable
+from bulkhead.terminal.text import columns, printable
 
 STOP_SECONDS = 60
 
@@ -34,10 +34,7 @@ def show(inventory: Inventory, connections: Connections, *, as_json: bool = Fals
         print(json.dumps({"runs": runs, "unreachable": list(errors)}, indent=2))
     elif runs:
         rows = [("run", "host", "started", "state", "command"), *map(_row, runs)]
-        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        for row in rows:
-            cells = (cell.ljust(width) for cell, width in zip(row, widths, strict=True))
-            print(printable("  ".join(cells).rstrip()))
+        print("\n".join(columns(rows)))
         print(f"\nFor the last one's output, run: bulkhead logs --unit {_name(runs[-1])}")
     else:
         print("No detached runs.")

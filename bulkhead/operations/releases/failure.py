@@ -12,7 +12,8 @@ from bulkhead.errors import HostError, escaped
 from bulkhead.node.cause import Cause, find_cause
 from bulkhead.operations.releases.old_files import newest_only
 
-OWN = re.compile(r"(?:build-)?release: ")  # starts the program's own messages, not the application's
+# Starts the program's own messages, not the application's.
+OWN = re.compile(r"(?:(?:build-)?release|preview): ")
 HINT = re.compile(r"  (?=\S)")  # starts its hint, which follows the message and the further indented output
 FAILURES = "failures"  # in the release store
 KEPT_FILES = 20

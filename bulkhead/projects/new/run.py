@@ -58,7 +58,8 @@ def operate(request: Request) -> None:
     environment = design.environment(NAME, application, directory_uses(files[inspection.FILE]))
     files[project_file.NAME] = f'{project.PROJECT_FILE}environment = "{NAME}"\n'
     files[WORKFLOW] = (places.FILES / "templates/project/deploy.yml").read_text()
-    files["ci/patch.yml"] = (places.FILES / "templates/project/patch.yml").read_text()
+    for name in ("patch.yml", "preview.yml"):
+        files[f"ci/{name}"] = (places.FILES / "templates/project" / name).read_text()
     with project.created(root, files):
         os.environ["BULKHEAD_PROJECT"] = str(root.resolve())
         design.write(root, environment)

@@ -6,17 +6,10 @@ The tests share one converge that adds the keys. The last one removes them.
 from __future__ import annotations
 
 import json
-import os
 import shlex
-import shutil
 import signal
-import subprocess
-import time
 import urllib.request
 from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass, replace
-from pathlib import Path
 
 import pytest
 import yaml
@@ -25,8 +18,6 @@ from bulkhead.cluster import ledger, lock
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.etcd import Etcd
 from bulkhead.config import inventory
-from bulkhead.config.inventory import Inventory
-from bulkhead.config.places import project
 from bulkhead.config.role import ACCOUNT, VARIABLE
 from bulkhead.errors import ForbiddenError, HostError, RefusedError
 from bulkhead.node.errors import Forbidden
@@ -43,6 +34,7 @@ from tests.lab_operator import (
     run,
 )
 from tests.load import Load
+from tests.restricted_operator import Operator
 from tests.scenario import wait_until
 from tests.sequence.site import Site
 
@@ -51,69 +43,6 @@ OPERATORS = STATE / "inventory/group_vars/all/operators.yml"
 ROLES = {"ci": "deployer", "ben": "viewer"}
 OUTSIDE = "/root/roles"  # on host1
 SSH_FAILED = 255
-
-
-@dataclass(frozen=True)
-class Operator:
-    name: str
-    home: Path
-
-    @classmethod
-    def create(cls, name: str, home: Path) -> Operator:
-        run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", f"{home}/key")
-        config = (STATE / "ssh_config").read_text().replace(f"{STATE}/ssh_key", f"{home}/key")
-        (home / "ssh_config").write_text(config)
-        shutil.copytree(STATE / "journal", home / "journal")
-        shutil.copytree(STATE / "inventory", home / "inventory", ignore=shutil.ignore_patterns("secrets.yml"))
-        connection = {
-            "ansible_ssh_common_args": f"-F {home}/ssh_config",
-            "lab_state": str(home),
-            "release_store": f"{home}/releases",
-        }
-        (home / "inventory/group_vars/all/connection.yml").write_text(yaml.safe_dump(connection))
-        (home / "releases").mkdir()
-        return cls(name, home)
-
-    def start(self, *arguments: str) -> subprocess.Popen[str]:
-        # The inventory is a copy at another path, which would otherwise count as an outdated checkout.
-        shutil.copy(STATE / "releases/applied", self.home / "releases")
-        sources = os.environ["ANSIBLE_INVENTORY"].replace(f"{STATE}/inventory", f"{self.home}/inventory")
-        return subprocess.Popen(
-            ["bulkhead", *arguments],
-            cwd=project(),
-            env=os.environ | {VARIABLE: ROLES[self.name], "ANSIBLE_INVENTORY": sources},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-
-    def bulkhead(self, *arguments: str, exit_code: int | None = 0) -> str:
-        process = self.start(*arguments)
-        output, _ = process.communicate(timeout=COMMAND_SECONDS)
-        assert exit_code in (None, process.returncode), output
-        return output
-
-    def new_edition(self) -> tuple[int, list[str]]:
-        """Changes the source. Also returns the arguments that deploy it."""
-        edition = int(time.time())
-        (self.home / "journal/edition").write_text(f"{edition}\n")
-        return edition, ["deploy", "--yes", "--source", f"{self.home}/journal"]
-
-    def ssh(self, *arguments: str, user: str = ACCOUNT) -> subprocess.CompletedProcess[str]:
-        command = ["ssh", "-F", f"{self.home}/ssh_config", "-oBatchMode=yes", "-l", user, *arguments]
-        return subprocess.run(command, input="", capture_output=True, text=True, timeout=60, check=False)
-
-    @contextmanager
-    def connected(self) -> Iterator[tuple[Inventory, Connections]]:
-        """For commands that Bulkhead would not send."""
-        cluster, own = inventory.load(), {"ansible_ssh_common_args": f"-F {self.home}/ssh_config"}
-        hosts = {
-            name: replace(host, variables={**host.variables, **own})
-            for name, host in cluster.everyone.items()
-        }
-        with pytest.MonkeyPatch.context() as patch, Connections() as connections:
-            patch.setenv(VARIABLE, ROLES[self.name])
-            yield replace(cluster, everyone=hosts), connections
 
 
 def remove_keys() -> None:
@@ -125,11 +54,8 @@ def remove_keys() -> None:
 @pytest.fixture(scope="module")
 def operators(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Operator]]:
     healthy_status()
-    team = {name: Operator.create(name, tmp_path_factory.mktemp(name)) for name in ROLES}
-    entries = [
-        {"name": name, "role": role, "keys": [(team[name].home / "key.pub").read_text().strip()]}
-        for name, role in ROLES.items()
-    ]
+    team = {name: Operator.create(name, role, tmp_path_factory.mktemp(name)) for name, role in ROLES.items()}
+    entries = [operator.entry for operator in team.values()]
     OPERATORS.write_text(yaml.safe_dump({"base_operators": entries}))
     try:
         bulkhead("converge", "--yes")

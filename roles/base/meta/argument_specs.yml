@@ -23,9 +23,11 @@ argument_specs:
             description: Public SSH keys. Others are removed.
           role:
             type: str
-            choices: [admin, deployer, viewer]
+            choices: [admin, deployer, previewer, viewer]
             default: admin
-            description: An admin has a shell. A viewer can run the read-only commands, and a deployer also deploys.
+            description: >-
+              An admin has a shell. A viewer can run the read-only commands, a previewer manages previews, and a
+              deployer does both and deploys.
           applications:
             type: list
             elements: str

@@ -45,6 +45,9 @@ haproxy_site_password: ""
 # Without a file, maintenance mode shows haproxy_maintenance_page.
 haproxy_maintenance_file: ""
 
+# Names below its `domain` go to its `host`, at `address` and `port`.
+haproxy_previews: {}
+
 # The object store's front end needs members. Browsers reach it only if the application's uploads are there.
 haproxy_uploads_servers: []
 haproxy_uploads: {}

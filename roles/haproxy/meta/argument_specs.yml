@@ -263,6 +263,10 @@ argument_specs:
         type: str
         default: ""
         description: HTML file in the project, which maintenance mode shows.
+      haproxy_previews:
+        type: dict
+        default: {}
+        description: The C(domain) of previews, and their C(host) with its C(address) and C(port).
       haproxy_uploads_servers:
         type: list
         elements: dict

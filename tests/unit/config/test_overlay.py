@@ -13,12 +13,12 @@ import yaml
 from bulkhead.config.backups import UploadsBucket
 from bulkhead.config.description.checks import Checks
 from bulkhead.config.description.derived_settings import derived_settings
+from bulkhead.config.description.placeholders import PROVIDED
 from bulkhead.errors import RefusedError
 from bulkhead.node.app_check import loader
 from bulkhead.node.application.command import BACKGROUND
 from bulkhead.node.build_release.release import add_modules
 from bulkhead.operations.releases.build import modules
-from bulkhead.operations.releases.build.placeholders import PROVIDED
 from bulkhead.operations.tiers.application.checks import enforce
 from bulkhead.projects.inspection.describe import describe
 from bulkhead.projects.inspection.text import text_of

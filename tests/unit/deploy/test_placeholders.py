@@ -4,7 +4,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from bulkhead.config.description.application import parse
-from bulkhead.operations.releases.build.placeholders import placeholders
+from bulkhead.config.description.placeholders import placeholders
 
 
 def placeholders_of(varying: dict[str, object] | None = None, **parts: Any) -> dict[str, str]:

@@ -13,9 +13,9 @@ from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
 from bulkhead.config.description.application import Application
 from bulkhead.config.description.own_settings import Settings, with_values
+from bulkhead.config.description.placeholders import HOST, of_name
 from bulkhead.config.inventory import Inventory
 from bulkhead.node.app_check.draft import IS_DRAFT, UNBUILT
-from bulkhead.operations.releases.build.placeholders import HOST, of_name
 from bulkhead.operations.releases.build.source import SourceFile
 from bulkhead.operations.releases.manifest import Release, Say
 from bulkhead.operations.tiers.application import checks

@@ -5,7 +5,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import replace
-from pathlib import Path
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.lock import Actions
@@ -27,6 +26,7 @@ from bulkhead.operations.commands.deploy.settings import settings_of
 from bulkhead.operations.commands.deploy.timeline import svg
 from bulkhead.operations.commands.deploy.undo import Undo
 from bulkhead.operations.commands.deploy.verification.verifier import Verifier
+from bulkhead.operations.releases.build.run import with_source
 from bulkhead.operations.releases.store import live_release
 from bulkhead.operations.skeleton.operation import Operation
 from bulkhead.operations.skeleton.stop import stoppable
@@ -222,8 +222,7 @@ def _require_valid(inventory: Inventory, request: DeployRequest) -> None:
     settings_of(inventory, request.options or {})
     if request.ref and (problems := problems_with(_Ref, {"ref": request.ref}, "")):
         raise SettingsError(f"--ref {problems[0].what}.", hint="Example: --ref v1.4")
-    if request.source and not Path(request.source).is_dir():
-        raise SettingsError(f"--source {request.source} is not a directory.", hint="Name your checkout.")
+    with_source(inventory, request.source)
 
 
 def _without_vault(inventory: Inventory, connections: Connections, skipped: Collection[str]) -> Inventory:

@@ -1,8 +1,6 @@
 """Chooses the release of a deploy or rollback: a new build, a stored one, or one that the hosts have."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
-from pathlib import Path
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.history import Entry
@@ -14,7 +12,7 @@ from bulkhead.operations.commands.deploy import resume
 from bulkhead.operations.commands.deploy.early_check import EarlyCheck
 from bulkhead.operations.commands.deploy.plan import ROLLBACK
 from bulkhead.operations.commands.deploy.request import DeployRequest
-from bulkhead.operations.releases.build.run import find_or_build
+from bulkhead.operations.releases.build.run import find_or_build, with_source
 from bulkhead.operations.releases.known_warnings import KnownWarnings
 from bulkhead.operations.releases.manifest import Release
 from bulkhead.operations.releases.store.local import RELEASE_ID, require_stored, stored
@@ -45,7 +43,7 @@ def choose(
             fetch(inventory, request.release)
         release = require_stored(store_of(inventory), request.release)
     else:
-        source = _with_source(inventory, request.source)
+        source = with_source(inventory, request.source)
         check = early.run if early else None
         release = find_or_build(
             source, connections, say, revision=request.ref or "", known=known, check_draft=check
@@ -64,13 +62,6 @@ def _live(nodes: Mapping[str, AppNode], command_line: CommandLine) -> str:
             f"or {command_line('rollback')}",
         )
     return releases.pop()
-
-
-def _with_source(inventory: Inventory, directory: str | None) -> Inventory:
-    if directory is None:
-        return inventory
-    source = str(Path(directory).resolve())
-    return replace(inventory, application={**inventory.application, "source": source, "ref": None})
 
 
 def _existing(

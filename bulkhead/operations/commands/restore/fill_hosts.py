@@ -19,6 +19,7 @@ from bulkhead.config.inventory import Host, Inventory
 from bulkhead.config.problem import listed
 from bulkhead.errors import Error, FailedError, HostError, RefusedError, UnreachableError
 from bulkhead.node.databases import sequences
+from bulkhead.node.databases.dumps import DUMP_OPTIONS
 from bulkhead.operations.commands.restore import copy
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.moment import Moment, moment_of, parse
@@ -37,11 +38,7 @@ PROBE = Probe("database_copy", AS_POSTGRES)
 TRIAL = Probe("dump_trial", AS_POSTGRES)
 STEP_SECONDS = 600.0
 INCOMING = "bulkhead.copy"  # as in node/probes/database_copy.py
-# pg_dump has no roles. The schema bulkhead_import belongs to a running import.
-DUMP = (
-    "nice pg_dump --format=custom --compress=zstd:1 --no-privileges --no-publications --no-subscriptions"
-    " --no-security-labels --exclude-schema=bulkhead_import"
-)
+DUMP = f"nice pg_dump {DUMP_OPTIONS}"
 # Not psql, which would execute backslash commands. The swap commits synchronously, and with it all rows.
 LOAD = (
     "env PGOPTIONS=-csynchronous_commit=off pg_restore --exit-on-error --no-owner --no-tablespaces"

@@ -157,7 +157,7 @@ class Repository:
         known = ", ".join(difflib.get_close_matches(ref, names, 5, 0.5) or names[:10]) or "no branch"
         return SettingsError(
             f"{self.url} has no branch, tag or commit {ref!r}.",
-            hint=f"Correct application.ref in the inventory. The repository has: {known}.",
+            hint=f"Correct it in the command or in application.ref. The repository has: {known}.",
         )
 
 

@@ -2,11 +2,15 @@
 
 import time
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.programs import Program
 from bulkhead.config.description.application import Application
+from bulkhead.config.description.placeholders import placeholders
 from bulkhead.config.inventory import Host, Inventory, store_of
 from bulkhead.config.role import is_deployer
 from bulkhead.config.sources.ansible_values import resolved
@@ -17,7 +21,6 @@ from bulkhead.node.credentials import is_ambiguous
 from bulkhead.node.layers import identity
 from bulkhead.operations.releases.build import additions, inputs, modules
 from bulkhead.operations.releases.build.inputs import Inputs, lock_key, release_id
-from bulkhead.operations.releases.build.placeholders import placeholders
 from bulkhead.operations.releases.build.poetry import allows
 from bulkhead.operations.releases.build.session import ON_BUILDER, Session
 from bulkhead.operations.releases.build.source import SourceFile
@@ -51,10 +54,9 @@ def _reachable_builder(inventory: Inventory, connections: Connections, say: Say)
     return first
 
 
-def _about(connections: Connections, builder: Host) -> tuple[Platform, str]:
+def _about(connections: Connections, builder: Host, program: Program) -> tuple[Platform, str]:
     """Returns the builder's platform and Python version."""
     try:
-        program = ON_BUILDER.of(builder.suffix) if is_deployer() else ON_BUILDER
         about = program.json(connections, builder, "about")
     except HostError as error:
         reason = f"the builder did not report its platform: {error.reason}"
@@ -66,6 +68,16 @@ def _about(connections: Connections, builder: Host) -> tuple[Platform, str]:
     return Platform(about["python_abi"], about["system"]), about["python"]
 
 
+def with_source(inventory: Inventory, directory: str | None) -> Inventory:
+    """The inventory for the option --source."""
+    if directory is None:
+        return inventory
+    if not Path(directory).is_dir():
+        raise SettingsError(f"--source {directory} is not a directory.", hint="Name your checkout.")
+    source = str(Path(directory).resolve())
+    return replace(inventory, application={**inventory.application, "source": source, "ref": None})
+
+
 def find_or_build(
     inventory: Inventory,
     connections: Connections,
@@ -74,23 +86,26 @@ def find_or_build(
     revision: str = "",
     known: KnownWarnings | None = None,
     check_draft: Callable[[Release, Sequence[SourceFile]], None] | None = None,
+    gateway: Program | None = None,
 ) -> Release:
     """Returns the release of the current source, or of a revision. Builds it unless the store has it.
 
     `check_draft` gets the release without its front ends and build commands, before those run.
+    `gateway` is a program on the builder that starts the build's unit itself, and adds the secrets.
     """
     application = inventory.checked_application()
     builder = _reachable_builder(inventory, connections, say)
-    secrets = {} if is_deployer() else secrets_of(builder)  # the builder adds them for a deployer
+    gateway = gateway or (ON_BUILDER.of(builder.suffix) if is_deployer() else None)
+    secrets = {} if gateway else secrets_of(builder)
     build_inputs = inputs.read(
         application, revision, inventory.variables.get("application_environment") or ()
     )
     known = known or KnownWarnings()
     known.report(SOURCE, build_inputs.warnings, say)
     common = {"python": application.python or "", "secrets": secrets}
-    platform, python = _about(connections, builder)
+    platform, python = _about(connections, builder, gateway or ON_BUILDER)
     store = store_of(inventory)
-    session = Session(connections, builder, store, say)
+    session = Session(connections, builder, store, say, gateway)
     bundled = ""  # the Python version that the release bundles, if it is not the builder's
     if application.python and not f"{python}.".startswith(f"{application.python}."):
         problem = f"Python {application.python} could not be installed"

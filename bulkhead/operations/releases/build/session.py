@@ -13,7 +13,6 @@ from typing import Any
 from bulkhead.cluster.connections import Connections, Result
 from bulkhead.cluster.programs import Program
 from bulkhead.config.inventory import Host
-from bulkhead.config.role import is_deployer
 from bulkhead.errors import CommandError, HostError
 from bulkhead.node.build_unit import TIMEOUT_SECONDS
 from bulkhead.node.layers import header
@@ -31,8 +30,10 @@ LARGE_UPLOAD_BYTES = 5_000_000  # takes long enough to be announced
 
 
 class Session:
-    def __init__(self, connections: Connections, builder: Host, store: Path, say: Say) -> None:
-        self._connections = connections
+    def __init__(
+        self, connections: Connections, builder: Host, store: Path, say: Say, gateway: Program | None = None
+    ) -> None:
+        self._connections, self._gateway = connections, gateway
         self.builder, self.store, self.say = builder, store, say
         self.downloaded: dict[str, str] = {}  # the SHA-256 of each layer's file, by the layer's name
 
@@ -61,7 +62,7 @@ class Session:
         builder = self.builder
         results: list[Any] = []
         line = unit.command_line(builder, ON_BUILDER.argv(command), TIMEOUT_SECONDS, properties)
-        line = ON_BUILDER.of(builder.suffix).command(command) if is_deployer() else f"sudo -n -- {line}"
+        line = self._gateway.as_root(command) if self._gateway else f"sudo -n -- {line}"
         try:
             with contextlib.closing(self._reader(results)) as reader:
                 next(reader)

@@ -40,9 +40,14 @@ def needed_bytes(release: Release, installed: Collection[str]) -> int:
 
 
 def stage(
-    connections: Connections, actions: Actions, release: Release, hosts: Sequence[Host], say: Say
+    connections: Connections,
+    actions: Actions,
+    release: Release,
+    hosts: Sequence[Host],
+    say: Say,
+    command: str = "",
 ) -> Mapping[str, Error | None]:
-    """The hosts unpack and verify the release. No service changes."""
+    """The hosts unpack and verify the release. No service changes. `command` replaces `release receive`."""
     manifest, sources = release.manifest, Sources(len(hosts))
     files = {layer.name: release.store / layer.file for layer in manifest.layers}
     sizes = {layer.name: layer.bytes for layer in manifest.layers}
@@ -57,7 +62,8 @@ def stage(
 
     def receive(host: Host, upload: Collection[str] = (), **more: str) -> Any:
         attached = {name: files[name] for name in upload}
-        return _receive(actions, host, release.id, order | more, attached, seconds)
+        receiver = command or PROGRAM.of(host.suffix).command("receive", release.id)
+        return _receive(actions, host, receiver, order | more, attached, seconds)
 
     def install(host: Host) -> None:
         tried: list[str] = []
@@ -93,13 +99,13 @@ def stage(
 def _receive(
     actions: Actions,
     host: Host,
-    release: str,
+    command: str,
     order: Mapping[str, Any],
     files: Mapping[str, Path],
     seconds: float,
 ) -> Any:
     """Returns the response of `release receive`. Waits while another run of the program is active."""
-    command, line = PROGRAM.of(host.suffix).command("receive", release), json.dumps(order) + "\n"
+    line = json.dumps(order) + "\n"
 
     def attempt() -> Result:
         request = io.BufferedReader(_Upload(line, files)) if files else line

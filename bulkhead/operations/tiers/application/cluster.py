@@ -100,10 +100,12 @@ class DeployCluster(Pools):
         the `trials`, if they are asked for."""
         application, inventory = self._application, self._inventory
         servers, workers = application_hosts(inventory, application)
+        previews = inventory.variables.get("previews") or {}
         cluster = {
             "names": public_names(inventory),
             "host_count": len({host.name for host in (*servers, *workers)}),
             "has_workers": bool(application.queues or application.processes),
+            "previews_domain": str(previews.get("domain", "")).removeprefix("*."),
         }
         extras: dict[str, object] = {"trials": application.celery} if trials else {}
         results: dict[str, list[Any]] = {}

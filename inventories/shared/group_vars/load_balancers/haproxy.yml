@@ -28,6 +28,10 @@ haproxy_rabbitmq_servers: "{{ groups[brokers_group] | default([]) | node_servers
 haproxy_valkey_servers: "{{ groups[caches_group] | default([]) | node_servers(hostvars) }}"
 haproxy_uploads_servers: "{{ uploads_hosts | node_servers(hostvars) }}"
 haproxy_uploads: "{{ (application | described).media | media_files if uploads_volume else {} }}"
+haproxy_previews: >-
+  {{ {'domain': previews_domain, 'host': previews_host, 'port': 8450,
+      'address': ([previews_host] | node_servers(hostvars))[0].address}
+     if previews_host in groups[app_servers_group] else {} }}
 haproxy_pki_directory: "{{ pki_directory }}"
 haproxy_stats_user: operator{{ login_suffix }}
 haproxy_stats_previous_logins: "{{ previous_passwords | previous_logins('haproxy_stats_password', 'operator') }}"

@@ -1,0 +1,1 @@
+"""Previews of branches, on the one host that has their slots (ADR 60)."""
