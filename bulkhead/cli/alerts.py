@@ -12,7 +12,7 @@ from bulkhead.terminal.tasks import operation
 def test(_context: Context) -> None:
     """Send a test notification, and show which receivers accept it."""
     from bulkhead.cluster.monitors import monitors_of
-    from bulkhead.operations.commands.alerts.delivery import send_test
+    from bulkhead.operations.tiers.notifications import send_test
 
     with connected() as (inventory, connections):
         send_test(inventory, monitors_of(inventory, connections))

@@ -22,6 +22,8 @@ from bulkhead.operations.skeleton.stop import stoppable
 from bulkhead.terminal import screen
 
 RETURNED = "returned"
+# A bad package should fail first where it does the least harm. Unlisted tiers come before these.
+ORDER = ("workers", "app_servers", "caches", "brokers", "databases", "filers", "load_balancers")
 Claims = Mapping[str, list[str]]
 Entries = Sequence[Mapping[str, Any]]  # of one operation
 
@@ -58,12 +60,12 @@ def interrupted(inventory: Inventory, connections: Connections) -> dict[str, Cla
     return left_out(past_operations(inventory, connections), inventory.everyone)
 
 
-def left_out(operations: Iterable[Entries], known: Container[str]) -> dict[str, Claims]:
-    """The known hosts that a patch took out of service and never put back."""
+def left_out(operations: Iterable[Entries], known: Container[str], by: str = "patch") -> dict[str, Claims]:
+    """The known hosts that an operation took out of service and never put back. `by` ends its name."""
     hosts: dict[str, Claims] = {}
     for entry in (entry for entries in operations for entry in entries):
         name, host = entry["operation"], entry.get("host", "")
-        if name.endswith("patch") and entry["event"] == DRAINING and host in known:
+        if name.endswith(by) and entry["event"] == DRAINING and host in known:
             hosts[host] = entry["claims"]
         elif entry["event"] == RETURNED or name.startswith("host."):
             hosts.pop(host, None)
@@ -74,6 +76,16 @@ def left_out(operations: Iterable[Entries], known: Container[str]) -> dict[str, 
 
 def services_for(host: str, services: Iterable[Service]) -> list[Service]:
     return [service for service in services if host in service.hosts]
+
+
+def in_order(hosts: Sequence[str], services: Sequence[Service]) -> list[str]:
+    """A host that is in several tiers takes its place in the last of them."""
+    places: dict[str, tuple[int, int]] = {}
+    for service in services:
+        if service.group in ORDER and set(hosts).intersection(service.hosts):
+            for position, host in enumerate(service.order()):
+                places[host] = max(places.get(host, (-1, 0)), (ORDER.index(service.group), position))
+    return sorted(hosts, key=lambda host: places.get(host, (-1, 0)))
 
 
 def take_out(host: str, services: Sequence[Service], report: Report) -> None:
@@ -93,6 +105,20 @@ def return_to_service(host: str, services: Sequence[Service], report: Report) ->
 
 def roll(operation: Operation, plan: Plan) -> bool:
     """Checks the plan, shows it, asks for confirmation, and runs it. Returns False after a dry run."""
+    show(operation, plan)
+    if not operation.confirm("Start?"):
+        return False
+    with (
+        stoppable(operation.say, abortable=True) as stopping,
+        operation.record(hosts=list(plan.hosts), **plan.details) as record,
+    ):
+        result = execute(operation, plan, record, stopping)
+    operation.say(result)
+    return True
+
+
+def show(operation: Operation, plan: Plan) -> None:
+    """Prints the plan. Raises RefusedError if a host cannot leave service."""
     notes = [*plan.notes, *_check(plan)]
     for host in plan.left_out:
         operation.say(f"An interrupted run may have left {host} out of service. It returns to service first.")
@@ -103,15 +129,11 @@ def roll(operation: Operation, plan: Plan) -> bool:
         operation.say(f"  {host:{width}}  {line}".rstrip())
     for note in dict.fromkeys(notes):
         operation.say(note)
-    if not operation.confirm("Start?"):
-        return False
-    with (
-        stoppable(operation.say, abortable=True) as stopping,
-        operation.record(hosts=list(plan.hosts), **plan.details) as record,
-    ):
-        result = _Run(operation, plan, record, stopping).run()
-    operation.say(result)
-    return True
+
+
+def execute(operation: Operation, plan: Plan, record: ledger.Record, stopping: threading.Event) -> str:
+    """Runs a confirmed plan, and returns its result as text."""
+    return _Run(operation, plan, record, stopping).run()
 
 
 def _check(plan: Plan) -> list[str]:

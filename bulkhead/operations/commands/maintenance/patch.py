@@ -28,7 +28,15 @@ from bulkhead.operations.skeleton import machine
 from bulkhead.operations.skeleton.containers import Nodes
 from bulkhead.operations.skeleton.facade import Remote
 from bulkhead.operations.skeleton.operation import Operation
-from bulkhead.operations.skeleton.rolling import Entries, Plan, left_out, past_operations, roll, services_for
+from bulkhead.operations.skeleton.rolling import (
+    Entries,
+    Plan,
+    in_order,
+    left_out,
+    past_operations,
+    roll,
+    services_for,
+)
 from bulkhead.operations.skeleton.service import Report, Service
 from bulkhead.operations.tiers import certificates
 from bulkhead.operations.tiers.application import runs
@@ -42,8 +50,6 @@ LAB_REFRESHES_AT_ONCE = 2
 SURVEY_SECONDS = 300.0
 RESTART_SECONDS = 900.0
 RESUME_SECONDS = 24 * 3600  # after this time, `--reboot` starts again from the first host
-# A bad package should fail first where it does the least harm. Unlisted tiers come before these.
-ORDER = ("workers", "app_servers", "caches", "brokers", "databases", "filers", "load_balancers")
 
 
 @dataclass(frozen=True)
@@ -125,16 +131,6 @@ def selected(inventory: Inventory, target: str | None) -> list[str]:
         f"{target!r} is not a host of the inventory, nor a group with hosts ({inventory.sources}).",
         hint=f"Groups: {', '.join(groups)}. Hosts: {listed(inventory.everyone)}.",
     )
-
-
-def in_order(hosts: Sequence[str], services: Sequence[Service]) -> list[str]:
-    """A host that is in several tiers takes its place in the last of them."""
-    places: dict[str, tuple[int, int]] = {}
-    for service in services:
-        if service.group in ORDER and set(hosts).intersection(service.hosts):
-            for position, host in enumerate(service.order()):
-                places[host] = max(places.get(host, (-1, 0)), (ORDER.index(service.group), position))
-    return sorted(hosts, key=lambda host: places.get(host, (-1, 0)))
 
 
 def run(

@@ -1,10 +1,10 @@
-"""`bulkhead alerts.test`: sends a notification from every monitor to every receiver."""
+"""Sends a test notification from every monitor to every receiver."""
 
 import re
 import time
 import uuid
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -54,10 +54,12 @@ def last_error(log: str, receiver: str) -> str:
     return printable(reason.replace('\\"', '"'))[:300]
 
 
-def send_test(inventory: Inventory, monitors: Sequence[Monitor]) -> None:
+def send_test(
+    inventory: Inventory, monitors: Sequence[Monitor], say: Callable[[str], None] = print_line
+) -> None:
     """Raises FailedError unless every receiver accepts the notification of every monitor."""
     by_name = {monitor.host.name: monitor for monitor in monitors}
-    print_line(f"Sending a test notification from {' and '.join(by_name)}.")
+    say(f"Sending a test notification from {' and '.join(by_name)}.")
     outcomes = map_hosts(
         (monitor.host for monitor in monitors),
         lambda host: _deliver(by_name[host.name], inventory.environment_name),
@@ -65,11 +67,11 @@ def send_test(inventory: Inventory, monitors: Sequence[Monitor]) -> None:
     is_complete = True
     for host, outcome in outcomes.items():
         if isinstance(outcome, Error):
-            print_line(f"  {outcome.message}")
+            say(f"  {outcome.message}")
             is_complete = False
             continue
         for receiver, problem in outcome.items():
-            print_line(f"  {host} -> {receiver}: {f'FAILED: {problem}' if problem else 'accepted'}")
+            say(f"  {host} -> {receiver}: {f'FAILED: {problem}' if problem else 'accepted'}")
             is_complete &= not problem
     if not is_complete:
         raise FailedError(
@@ -77,7 +79,7 @@ def send_test(inventory: Inventory, monitors: Sequence[Monitor]) -> None:
             hint=f"Check {RECEIVERS} and monitor_secrets (docs/monitoring.md). After a change, run: "
             "bulkhead converge monitors",
         )
-    print_line("Every receiver accepted it. Check that it has arrived.")
+    say("Every receiver accepted it. Check that it has arrived.")
 
 
 def _deliver(monitor: Monitor, environment: str) -> dict[str, str]:
