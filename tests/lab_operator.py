@@ -93,6 +93,13 @@ def status() -> dict[str, Any]:
     return report
 
 
+def active_alerts(monitor: str) -> set[str]:
+    """The pending and firing alerts, except the heartbeat and the trace of a host that has returned."""
+    query = f"curl -s --cert node.crt --key node.key --cacert ca.crt https://{monitor}:9090/api/v1/alerts"
+    alerts = json.loads(on(monitor, f"cd /etc/bulkhead/pki && {query}"))["data"]["alerts"]
+    return {alert["labels"]["alertname"] for alert in alerts} - {"Heartbeat", "HostRecentlyDown"}
+
+
 def dead_letters() -> list[dict[str, Any]]:
     return list(json.loads(subprocess.check_output(["bulkhead", "dead-letters", "--json"]))["letters"])
 

@@ -9,8 +9,10 @@ import shlex
 import shutil
 import subprocess
 import sys
+import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 import yaml
@@ -20,17 +22,38 @@ from tests.pebble import Pebble
 
 ROOT = Path(__file__).resolve().parents[1]
 DOMAIN = "shop.example.org"
+ACCEPTANCE = "bulkhead drill acceptance"
 SERVERS = {f"bulkhead-tutorial-server{number}": f"198.18.53.1{number}" for number in (1, 2, 3)}
 
 
 def commands(logins: Sequence[str], name: str = "tutorial.md", notify: str = "none") -> list[str]:
-    """A page's commands, for these hosts. Options answer the questions of `new`."""
+    """A page's commands, for these hosts. Options answer the questions of `new`.
+
+    Without a receiver the acceptance test cannot pass, so it is left out."""
     page = (ROOT / "docs" / name).read_text()
     text = "".join(re.findall(r"^```sh\n(.*?)^```", page, re.MULTILINE | re.DOTALL)).replace("\\\n", "")
     answers = f"--backups none --notify {notify} --dns none"
     text = re.sub(r"(?<=--hosts )\S+", f"{','.join(logins)} {answers}", text)
     assert "203.0.113." not in text, "a command would contact a host outside the lab"
-    return [line.partition(" #")[0].rstrip() for line in text.splitlines()]
+    lines = [line.partition(" #")[0].rstrip() for line in text.splitlines()]
+    return [line for line in lines if notify != "none" or line != ACCEPTANCE]
+
+
+@contextmanager
+def rebootable_servers() -> Iterator[None]:
+    """A container that reboots stops, and does not start by itself."""
+    stop = threading.Event()
+
+    def start_stopped() -> None:
+        while not stop.wait(3):
+            subprocess.run(["podman", "start", *SERVERS], capture_output=True)
+
+    (thread := threading.Thread(target=start_stopped)).start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
 
 
 class Reader:

@@ -93,6 +93,7 @@ COMMANDS = {
     "Alerts": ("alerts.test", "silence"),
     "Hosts": (
         "patch",
+        "drill",
         "host.add",
         "host.replace",
         "host.remove",
@@ -105,7 +106,7 @@ COMMANDS = {
     "Load balancers": (
         *("maintenance.on", "maintenance.off"),
         *("lb.failover", "lb.failback", "lb.drain", "lb.undrain"),
-        *("lb.reload", "lb.restart", "lb.patch", "drill"),
+        *("lb.reload", "lb.restart", "lb.patch"),
     ),
     "Databases": (
         "db.restore",

@@ -72,9 +72,9 @@ def normalized(arguments: Sequence[str]) -> list[str]:
 
 
 def _is_volumes_then_drill(command: str, rest: Sequence[str]) -> bool:
-    """The only pair that is also two commands. The second one's operand is a fault."""
+    """The only pair that is also two commands. The second one's operand names a drill."""
     return (command, rest[0]) == ("volumes", "drill") and any(
-        text.startswith(("lb.", "heal")) for text in rest
+        text.startswith(("lb.", "heal", "acceptance")) for text in rest
     )
 
 

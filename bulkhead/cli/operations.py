@@ -215,10 +215,11 @@ def restart_brokers(_context: Context, yes: bool = False, dry_run: bool = False)
 
 
 @operation(
-    what="lb.freeze, lb.kill-haproxy, lb.partition, lb.power-off or lb.planned. heal undoes a drill.",
-    rate="Requests per second. Default: 60.",
+    what="acceptance reboots each host, and tests a notification and a restore. With VIPs, also a fault: "
+    "lb.freeze, lb.kill-haproxy, lb.partition, lb.power-off or lb.planned. heal undoes a drill.",
+    rate="Requests per second. Default: 60, and 10 for acceptance.",
     duration="Length of the fault in seconds. Default: 10.",
-    live="Confirm a drill in this live environment. Its users will notice the fault.",
+    live="Confirm a fault in this live environment. Its users will notice it.",
     drain_deadline=lb.DEADLINE,
 )
 def drill(
@@ -231,7 +232,7 @@ def drill(
     yes: bool = False,
     dry_run: bool = False,
 ) -> int:
-    """Inject a load balancer fault under load, and write a report."""
+    """Test the cluster under load, and write a report."""
     from bulkhead.operations.commands.drills.run import DrillRequest, operate
 
     with connected() as (inventory, connections):

@@ -236,7 +236,7 @@ class Environment(Lenient):
         2000, description="Drills: longest split-brain, in which two load balancers hold one address."
     )
     drill_failed: NonNegative = Field(
-        0, description="Drills: requests that may fail in a planned move or a network partition."
+        0, description="Drills: requests that may fail in planned moves, reboots or a network partition."
     )
     drill_broken: NonNegative = Field(
         0,

@@ -9,7 +9,7 @@ import subprocess
 from bulkhead.errors import FailedError
 from bulkhead.node.waiting import poll_until
 from tests.pebble import shell
-from tests.tutorial import DOMAIN, ROOT, SERVERS, Reader, commands
+from tests.tutorial import DOMAIN, ROOT, SERVERS, Reader, commands, rebootable_servers
 
 ONLY_THE_USER_HAS = {"monitor_no_heartbeat"}  # a heartbeat URL
 WEBHOOK = """
@@ -27,7 +27,7 @@ def test_tutorial_ends_with_a_trusted_site(reader: Reader) -> None:
         subprocess.run(["podman", "cp", ROOT / "lab/webhook", f"{server}:/usr/local/sbin"], check=True)
         shell(server, WEBHOOK)
     logins = [f"bulkhead@{address}" for address in SERVERS.values()]
-    new, *others = commands(logins, notify="http://127.0.0.1:9099/alerts")
+    new, *others, acceptance = commands(logins, notify="http://127.0.0.1:9099/alerts")
     refusal = reader.run(new.replace("/alerts", "/refuse"), capture=True)
     assert (refusal.returncode, "403" in refusal.stderr) == (FailedError.exit_code, True)
     reader.follow([new, *others])
@@ -37,6 +37,9 @@ def test_tutorial_ends_with_a_trusted_site(reader: Reader) -> None:
         assert reader.run(f"{request} https://{DOMAIN}/readyz?strict=1", capture=True).returncode == 0, server
         megabytes = subprocess.check_output(["podman", "exec", "--privileged", server, "sh", "-c", MEMORY])
         print(f"{server}: {int(megabytes)} MB in use")
+
+    with rebootable_servers():
+        reader.follow([acceptance])
 
 
 def test_notices_ask_only_for_what_the_user_has(reader: Reader) -> None:

@@ -7,7 +7,6 @@ import shutil
 import ssl
 import subprocess
 import sys
-import threading
 import time
 from base64 import b64encode
 from contextlib import closing, contextmanager
@@ -22,7 +21,7 @@ from bulkhead.node.waiting import poll_until
 from bulkhead.status.outside import Connection
 from tests.load import visitors
 from tests.pebble import shell
-from tests.tutorial import DOMAIN, SERVERS, commands
+from tests.tutorial import DOMAIN, SERVERS, commands, rebootable_servers
 
 ADDRESSES = list(SERVERS.values())
 FIRST, *_, LAST = SERVERS
@@ -268,23 +267,6 @@ def test_maintenance_mode_with_a_dead_host(operator):
     assert poll_until(lambda: "maintenance_mode" in operator.findings(), seconds=120, poll_seconds=3)
     operator.run("bulkhead maintenance.off")
     assert not poll_until(operator.findings, lambda codes: not codes, seconds=400, poll_seconds=10)
-
-
-@contextmanager
-def rebootable_servers():
-    """A container that reboots stops, and does not start by itself."""
-    stop = threading.Event()
-
-    def start_stopped():
-        while not stop.wait(3):
-            subprocess.run(["podman", "start", *SERVERS], capture_output=True)
-
-    (thread := threading.Thread(target=start_stopped)).start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
 
 
 def test_operator_is_removed(operator):

@@ -1,6 +1,5 @@
 """What a dead host leaves behind, and what a new one inherits."""
 
-import json
 import shlex
 import time
 
@@ -9,6 +8,7 @@ from bulkhead.node.waiting import poll_until
 from tests.alert_faults import assert_series_exist
 from tests.lab_operator import (
     RECOVERY_SECONDS,
+    active_alerts,
     bulkhead,
     container,
     create_machines,
@@ -48,13 +48,7 @@ def write_row(host, number=0):
 
 
 def wait_until_alerts_clear():
-    query = "curl -s --cert node.crt --key node.key --cacert ca.crt https://host2:9090/api/v1/alerts"
-
-    def active():
-        alerts = json.loads(on("host2", f"cd /etc/bulkhead/pki && {query}"))["data"]["alerts"]
-        return {alert["labels"]["alertname"] for alert in alerts} - {"Heartbeat", "HostRecentlyDown"}
-
-    wait_until(lambda: not active(), 420, "no alert is active", poll_seconds=5)
+    wait_until(lambda: not active_alerts("host2"), 420, "no alert is active", poll_seconds=5)
 
 
 def test_dead_host_gives_one_notification_and_keeps_its_logs_and_backups(load):

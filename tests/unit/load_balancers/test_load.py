@@ -105,6 +105,11 @@ def test_redirect_is_accepted_without_a_health_check_path(port: int, certificate
     assert loaded(port, certificate, application={"name": "shop"}).lost == 0
 
 
+def test_rate_limited_request_is_lost(port: int, certificate: Path) -> None:
+    Server.wrong, Server.how = "/", "429"
+    assert loaded(port, certificate, application={"name": "shop"}).lost > 0
+
+
 @pytest.mark.parametrize(
     ("wrong", "how", "kinds", "error"),
     [

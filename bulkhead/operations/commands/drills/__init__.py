@@ -1,1 +1,1 @@
-"""Failover drills: inject a fault into a load balancer under load, and measure the impact on clients."""
+"""Drills: reboot hosts or break a load balancer under load, and measure the impact on clients."""

@@ -70,7 +70,9 @@ class Drill:
         ):
             try:
                 report = self._report(self._act(before, struck, record), limits)
-                page.save(self._inventory, report, operation.say)
+                page.save(
+                    self._inventory, self._name, report.recording.fault_at, page.html(report), operation.say
+                )
                 measured = {line.name: line.measured for line in report.lines}
                 record("judged", kept=report.kept, measured=measured)
                 operation.say(str(report))
@@ -213,6 +215,17 @@ def target(addresses: tuple[VirtualAddress, ...], before: Mapping[str, str], hos
 def require_responses(load: Load, balancers: tuple[str, ...], watch: AddressWatch) -> None:
     """Raises RefusedError, before any fault, unless every kind of request gets a response and every load
     balancer reports its addresses."""
+    require_baseline(load)
+    silent = [host for host in balancers if host not in watch.reporting_hosts()]
+    if silent:
+        raise RefusedError(
+            f"{listed(silent)} did not report its addresses. No fault was injected.",
+            hint="See why: bulkhead status",
+        )
+
+
+def require_baseline(load: Load) -> None:
+    """Raises RefusedError unless every kind of request has had a response, and none has failed."""
     if load.lost:
         raise RefusedError(
             f"{load.lost} of {load.requests} baseline requests failed before the fault: "
@@ -226,10 +239,4 @@ def require_responses(load: Load, balancers: tuple[str, ...], watch: AddressWatc
             f"No response within {BASELINE_SECONDS:g} s to these requests: {listed(missing)}. No fault was "
             "injected.",
             hint="See why: bulkhead status. If this machine is too slow, use a lower --rate.",
-        )
-    silent = [host for host in balancers if host not in watch.reporting_hosts()]
-    if silent:
-        raise RefusedError(
-            f"{listed(silent)} did not report its addresses. No fault was injected.",
-            hint="See why: bulkhead status",
         )

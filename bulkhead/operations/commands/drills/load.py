@@ -116,6 +116,7 @@ class Load:
         paths: Sequence[str] = PATHS,
         port: int = 443,
         max_wait_seconds: float = REQUEST_SECONDS,
+        longest_seconds: float = LONGEST_SECONDS,
     ) -> None:
         self.asked: Counter[str] = Counter()  # by kind
         self.samples: list[Sample] = []
@@ -123,6 +124,7 @@ class Load:
         self._context: ssl.SSLContext = client_context(inventory)
         self._headers = operator_headers(inventory)
         self._token, self._paths, self._port, self._max_wait = token, paths, port, max_wait_seconds
+        self._longest_seconds = longest_seconds
         self._stop = threading.Event()
         self._lock = threading.Lock()
         self._numbers = itertools.count()
@@ -144,7 +146,7 @@ class Load:
         ]
 
     def __enter__(self) -> Load:
-        self._started = self._now()
+        self._started = self.now()
         for thread in self._threads:
             thread.start()
         return self
@@ -152,7 +154,7 @@ class Load:
     def __exit__(self, *_error: object) -> None:
         """Waits for open requests. One that gets no response counts as lost."""
         self._stop.set()
-        self._stopped = self._now()
+        self._stopped = self.now()
         limit = time.monotonic() + self._max_wait + STREAM_SECONDS
         for thread in self._threads:
             thread.join(max(0.0, limit - time.monotonic()))
@@ -162,7 +164,7 @@ class Load:
             )
             for _ in range(MOST_AT_ONCE - finished):
                 self._add_sample(
-                    Sample(self._stopped, self._now(), "any", "", "incomplete response", broken=True)
+                    Sample(self._stopped, self.now(), "any", "", "incomplete response", broken=True)
                 )
 
     def wanted(self) -> set[tuple[str, str]]:
@@ -197,9 +199,7 @@ class Load:
     @property
     def longest_gap(self) -> float:
         """The longest time between two successful responses to any client, in seconds."""
-        until = (
-            self._stopped or self._now()
-        )  # no requests are sent after the stop, so later gaps do not count
+        until = self._stopped or self.now()  # no requests are sent after the stop, so later gaps do not count
         with self._lock:
             good = sorted(
                 sample.finished for sample in self.samples if sample.good and sample.finished < until
@@ -223,11 +223,12 @@ class Load:
 
     # --- clients ---
 
-    def _now(self) -> float:
+    def now(self) -> float:
+        """The time on the clock of the samples."""
         return self._zero + time.monotonic()
 
     def _is_running(self) -> bool:
-        return not self._stop.is_set() and self._now() - self._started < LONGEST_SECONDS
+        return not self._stop.is_set() and self.now() - self._started < self._longest_seconds
 
     def _send_on_new_connections(self, client: Client, slots: threading.Semaphore, delay: float) -> None:
         self._stop.wait(delay)
@@ -263,7 +264,7 @@ class Load:
 
     def _send(self, client: Client, kept: Connection | None) -> Connection | None:
         """Sends one request. Returns the connection if the next request can use it."""
-        number, started = next(self._numbers), self._now()
+        number, started = next(self._numbers), self.now()
         # A keep-alive connection already has its address.
         address = kept.host if kept is not None else client.addresses[number % len(client.addresses)]
         connection = kept
@@ -282,7 +283,7 @@ class Load:
         except (OSError, http.client.HTTPException) as error:
             problem, broken = f"{type(error).__name__}: {error}", True
         self._add_sample(
-            Sample(started, self._now(), client.kind, address, problem, server, release, broken, detail)
+            Sample(started, self.now(), client.kind, address, problem, server, release, broken, detail)
         )
         if connection is not None and (broken or client.kind not in (KEPT, WRITE)):
             connection.close()
@@ -324,6 +325,8 @@ class Load:
 
     def _accepts(self, status: int) -> bool:
         """Whether the status is acceptable from an application without a health check path."""
+        if status == http.HTTPStatus.TOO_MANY_REQUESTS:  # a rate limit: the page was not served
+            return False
         return not has_ready_path(self._inventory) and health.is_good(status, stated=False)
 
     def _database(self, address: str) -> None:

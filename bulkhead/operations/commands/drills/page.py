@@ -15,13 +15,13 @@ from bulkhead.operations.commands.drills import recording as measured
 from bulkhead.operations.commands.drills.budgets import Measurement, by_kind
 from bulkhead.operations.commands.drills.picture import colours, svg
 from bulkhead.operations.commands.drills.recording import Recording
+from bulkhead.operations.commands.drills.verdict import Results
 from bulkhead.operations.releases.old_files import newest_only
 
 # The second chart's margins in seconds: before the fault, after the gap, and the minimum after the fault.
 NEAR_BEFORE, NEAR_AFTER, NEAR_LEAST = 0.6, 1.0, 2.4
 REPORTS, KEPT_REPORTS = "drills", 50  # up to 2 MB each
 
-TEMPLATE = Path(__file__).with_name("page.html.j2")
 STYLE = """
 :root { color-scheme: light dark }
 body { font: 15px/1.45 system-ui, -apple-system, "Segoe UI", Roboto, "DejaVu Sans", sans-serif;
@@ -37,6 +37,7 @@ h1 { font-size: 22px; margin: 0 } h2 { font-size: 16px; margin: 30px 0 8px } p {
 table { border-collapse: collapse } td, th { padding: 4px 18px 4px 0; text-align: left; vertical-align: top }
 th { font-weight: 600; color: #6b7280 } td.number { text-align: right; font-variant-numeric: tabular-nums }
 .swatch { display: inline-block; width: 12px; height: 12px; border-radius: 2px; margin: 0 5px 0 14px }
+td.name { white-space: nowrap } td.lines { white-space: pre-line }
 .swatch:first-child { margin-left: 0 }
 @media (prefers-color-scheme: dark) {
 body { background: #14181f; color: #e5e7eb } .faint, th { color: #9aa4b2 } .figure { border-color: #2b3340 }
@@ -63,20 +64,20 @@ class Report:
         return "\n".join(describe(line) for line in self.lines)
 
 
-def write(inventory: Inventory, report: Report) -> Path:
+def write(inventory: Inventory, name: str, at: float, text: str) -> Path:
     folder = store_of(inventory) / REPORTS
     folder.mkdir(parents=True, exist_ok=True)
-    stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(report.recording.fault_at))
-    file = folder / f"{stamp}-{report.name}.html"
-    file.write_text(html(report))
+    stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(at))
+    file = folder / f"{stamp}-{name}.html"
+    file.write_text(text, encoding="utf-8")
     return file
 
 
-def save(inventory: Inventory, report: Report, say: Callable[[str], None]) -> None:
+def save(inventory: Inventory, name: str, at: float, text: str, say: Callable[[str], None]) -> None:
     """Writes the report and removes old ones. An error is only printed, because the drill still has to move
     the addresses back, and the figures are on the screen and in the ledger."""
     try:
-        say(f"Report: {write(inventory, report)}")
+        say(f"Report: {write(inventory, name, at, text)}")
     except OSError as error:
         say(f"The report could not be written: {error}")
     try:
@@ -100,18 +101,15 @@ def number(value: float, unit: str) -> str:
 def html(report: Report) -> str:
     recording = report.recording
     title = f"Drill {report.name}, {report.environment}"
-    when = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(recording.fault_at))
+    when = _utc(recording.fault_at)
     # Repeated in the chart, because people copy the chart alone.
     label = f"{title}: {recording.struck}, {when}"
     legend = [*colours(recording).items(), ("no owner", picture.NOBODY), ("split-brain", picture.TOO_MANY)]
-    templates = jinja2.Environment(
-        autoescape=True, undefined=jinja2.StrictUndefined, trim_blocks=True, keep_trailing_newline=True
-    )
-    return templates.from_string(TEMPLATE.read_text(encoding="utf-8")).render(
+    return _render(
+        "page.html.j2",
         report=report,
         title=title,
         when=when,
-        style=STYLE,
         legend=[(name, SWATCHES[style]) for name, style in legend],
         whole=svg(recording, recording.started, recording.finished, label=label),
         near=_near(recording, label),
@@ -123,6 +121,27 @@ def html(report: Report) -> str:
         number=number,
         by_kind=by_kind,
     )
+
+
+def acceptance_html(results: Results) -> str:
+    title, when = f"Acceptance test, {results.environment}", _utc(results.started)
+    timeline = picture.reboots_svg(results, label=f"{title}: {when}")
+    return _render("acceptance.html.j2", results=results, title=title, when=when, timeline=timeline)
+
+
+def _utc(at: float) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(at))
+
+
+def _render(template: str, **values: object) -> str:
+    templates = jinja2.Environment(
+        loader=jinja2.FileSystemLoader(Path(__file__).parent),
+        autoescape=True,
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        keep_trailing_newline=True,
+    )
+    return templates.get_template(template).render(style=STYLE, **values)
 
 
 def _near(recording: Recording, label: str) -> str | None:

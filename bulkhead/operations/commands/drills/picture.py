@@ -1,10 +1,11 @@
-"""Draws a drill as SVG: the owners of each address, and below them the clients' requests."""
+"""Draws a drill as SVG: the owners of each address or the reboots, and below them the requests."""
 
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from bulkhead.operations.commands.drills.load import OPENING, STREAM, Sample
 from bulkhead.operations.commands.drills.recording import OwnerPeriod, Recording, notable_gap, spans
+from bulkhead.operations.commands.drills.verdict import Results
 from bulkhead.terminal import drawing
 from bulkhead.terminal.drawing import END, GAP, LEFT, WIDTH, frame, peak, safe, scale, text
 
@@ -40,10 +41,49 @@ STYLE = """
 def svg(recording: Recording, started: float, finished: float, *, label: str, finer: bool = False) -> str:
     """The time from `started` to `finished` (unix seconds). `finer`: the axis may show tenths of a second."""
     x_of = scale(started, finished)
-    charts = TOP + LANE * len(recording.addresses) + GAP
+    charts, errors, latency, bottom = _rows(len(recording.addresses))
+    return _document(
+        label,
+        bottom,
+        *_axis(recording, started, finished, x_of, bottom, finer),
+        *_shade(recording, started, finished, x_of, bottom),
+        *_lanes(recording, started, finished, x_of),
+        *_rates(recording.samples, started, finished, x_of, charts, errors),
+        *_latency(recording.samples, started, finished, x_of, latency),
+        *_moments(recording, started, finished, x_of, bottom),
+    )
+
+
+def reboots_svg(results: Results, *, label: str) -> str:
+    """An acceptance test, with a lane for each reboot."""
+    started, finished, samples = results.started, results.finished, results.counted
+    x_of = scale(started, finished)
+    charts, errors, latency, bottom = _rows(len(results.reboots))
+    lanes = []
+    for row, reboot in enumerate(results.reboots):
+        x, y = x_of(reboot.started), TOP + row * LANE
+        box = f'x="{x}" y="{y}" width="{max(1.5, x_of(reboot.returned) - x):.1f}" height="{BAR}" rx="2"'
+        lanes.append(text(LEFT - 12, y + 12, reboot.host, "text end bold"))
+        lanes.append(f'<rect class="o{row % OWNERS}" {box}/>')
+    return _document(
+        label,
+        bottom,
+        *drawing.axis(started, finished, x_of, TOP - 6, bottom + 17),
+        *lanes,
+        *_rates(samples, started, finished, x_of, charts, errors),
+        *_latency(samples, started, finished, x_of, latency),
+    )
+
+
+def _rows(lanes: int) -> tuple[int, int, int, int]:
+    """The tops of the charts of responses, failures and latency, and the bottom of the last one."""
+    charts = TOP + LANE * lanes + GAP
     errors = charts + CHART + GAP
     latency = errors + CHART // 2 + GAP
-    bottom = latency + LATENCY
+    return charts, errors, latency, latency + LATENCY
+
+
+def _document(label: str, bottom: int, *shapes: str) -> str:
     height = bottom + 22
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" role="img">',
@@ -54,12 +94,7 @@ def svg(recording: Recording, started: float, finished: float, *, label: str, fi
         '<rect width="3" height="6" fill="#ffffff" fill-opacity="0.35"/></pattern></defs>',
         f'<rect class="page" width="{WIDTH}" height="{height}"/>',
         text(LEFT, 22, label, "text title"),
-        *_axis(recording, started, finished, x_of, bottom, finer),
-        *_shade(recording, started, finished, x_of, bottom),
-        *_lanes(recording, started, finished, x_of),
-        *_rates(recording.samples, started, finished, x_of, charts, errors),
-        *_latency(recording.samples, started, finished, x_of, latency),
-        *_moments(recording, started, finished, x_of, bottom),
+        *shapes,
         "</svg>",
     ]
     return "\n".join(parts) + "\n"

@@ -1,13 +1,14 @@
-"""`bulkhead drill FAULT` and `bulkhead drill heal`: validates the options, takes the lock, and starts."""
+"""`bulkhead drill`: validates the options, takes the lock, and starts."""
 
 from dataclasses import dataclass
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.config.inventory import Inventory
 from bulkhead.errors import RefusedError, SettingsError
-from bulkhead.operations.commands.drills import budgets
+from bulkhead.operations.commands.drills import acceptance, budgets
+from bulkhead.operations.commands.drills.acceptance import ACCEPTANCE
 from bulkhead.operations.commands.drills.drill import Drill
-from bulkhead.operations.commands.drills.faults import FAULTS
+from bulkhead.operations.commands.drills.faults import FAILED, FAULTS
 from bulkhead.operations.commands.drills.recovery import HEAL, heal
 from bulkhead.operations.commands.drills.scene import Scene
 from bulkhead.operations.skeleton.containers import Nodes
@@ -41,19 +42,29 @@ def operate(inventory: Inventory, connections: Connections, request: DrillReques
         "--duration", request.duration, most=LONGEST_SECONDS, example=DURATION_SECONDS
     )
     drain = deadline(request.drain_deadline)
-    if request.fault != HEAL and request.fault not in FAULTS:
+    if request.fault not in (ACCEPTANCE, HEAL, *FAULTS):
         raise SettingsError(
-            f"There is no drill {request.fault!r}.", hint=f"Drills: {', '.join(FAULTS)}; and {HEAL}."
+            f"There is no drill {request.fault!r}.",
+            hint=f"Drills: {ACCEPTANCE}, {', '.join(FAULTS)}; and {HEAL}.",
         )
     if request.fault == HEAL and (rate or seconds):
         raise SettingsError(f"{HEAL} takes neither --rate nor --duration.", hint="Omit them.")
-    require_vips(
-        inventory, "Drills test their failover. To test the loss of a host, stop it: docs/load-balancers.md"
-    )
+    if request.fault == ACCEPTANCE and seconds:
+        raise SettingsError(f"{ACCEPTANCE} takes no --duration.", hint="Omit it.")
+    if request.fault in FAULTS:
+        require_vips(inventory, f"This drill tests their failover. Run: bulkhead drill {ACCEPTANCE}")
     limits = budgets.budgets_of(inventory)
     require_live_flag(inventory, request)
     operation = Operation(inventory, f"drill {request.fault}", request.yes, request.dry_run)
+    if request.fault == ACCEPTANCE:
+        return acceptance.operate(operation, connections, rate or acceptance.RATE, limits[FAILED], drain)
     with operation.locked(connections) as actions:
+        if request.fault == HEAL:
+            has_returned = acceptance.return_hosts(operation, connections, actions, drain)
+            if not inventory.virtual_addresses:
+                if not has_returned:
+                    operation.has_nothing_to_do("No drill has left a host out of service. Nothing to do.")
+                return 0
         balancers = LoadBalancers(inventory, connections, actions)
         scene = Scene(inventory, connections, actions)
         if request.fault == HEAL:
@@ -66,12 +77,12 @@ def operate(inventory: Inventory, connections: Connections, request: DrillReques
 
 
 def require_live_flag(inventory: Inventory, request: DrillRequest) -> None:
-    """A lab may be broken at any time. Any other environment has to be named with --live."""
+    """A lab may be broken at any time. For a fault, any other environment has to be named with --live."""
     name = inventory.environment_name
     lab = Nodes.of(inventory) is not None
     if lab and request.live is not None:
         raise SettingsError(f"{name} is a lab, and --live is for other environments.", hint="Omit --live.")
-    if not lab and request.live is None and request.fault != HEAL:
+    if not lab and request.live is None and request.fault in FAULTS:
         raise RefusedError(
             f"{name} is not a lab: this fault would affect its users.",
             hint=f"To run it anyway: bulkhead drill {request.fault} --live {name}",
