@@ -7,7 +7,6 @@ from bulkhead.config.places import project
 from bulkhead.config.schema import Model, Name
 from bulkhead.config.text_file import decode
 
-LOGIN_VARIABLE = "site_password"
 MAX_PAGE_BYTES = 30_000  # with its headers, it must fit HAProxy's tune.bufsize
 
 

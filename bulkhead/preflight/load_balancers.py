@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 
 from bulkhead.config import site
+from bulkhead.config.applications import SITE_PASSWORD
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.tiers import TIERS
 from bulkhead.preflight.cluster import Cluster
@@ -33,9 +34,9 @@ def _site(cluster: Cluster) -> Iterator[Problem]:
         message = f"the first name cannot be the wildcard {first}, because health checks request it"
         hint = f"Put a plain name first: [{first[2:]}, '{first}']"
         yield Problem(cluster.where("public_names", names), message, first, hint)
-    if (login := cluster.variable("site_login")) and not cluster.variable(site.LOGIN_VARIABLE):
-        hint = f"Run: {cluster.command_line('secrets.set', site.LOGIN_VARIABLE)}"
-        yield Problem(cluster.where("site_login", login), "it has no password", site.LOGIN_VARIABLE, hint)
+    if (login := cluster.variable("site_login")) and not cluster.variable(SITE_PASSWORD):
+        hint = f"Run: {cluster.command_line('secrets.set', SITE_PASSWORD)}"
+        yield Problem(cluster.where("site_login", login), "it has no password", SITE_PASSWORD, hint)
     if isinstance(page := cluster.variable("maintenance_page"), str):
         try:
             site.project_page(page)

@@ -22,7 +22,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from bulkhead.cluster.connections import Connections
 from bulkhead.cluster.programs import Probe, last_line
-from bulkhead.config import places, secrets, site
+from bulkhead.config import places, secrets
+from bulkhead.config.applications import SITE_PASSWORD
 from bulkhead.config.inventory import Inventory, load
 from bulkhead.config.logins import LOGIN_SUFFIX, PREVIOUS
 from bulkhead.config.monitoring import RECEIVERS
@@ -167,7 +168,7 @@ def _rebuilt(inventory: Inventory, held: Values) -> Values:
         wanted[parent] = {name: held[prefix + name] for name in names if prefix + name in held}
         wanted |= _bucket_keys(own, "uploads_s3", held, prefix)
         lost += [f"{parent}.{name}" for name in names if prefix + name not in held]
-        lost += [own.footprint.identifier(site.LOGIN_VARIABLE)] if own.variables.get("site_login") else []
+        lost += [own.footprint.identifier(SITE_PASSWORD)] if own.variables.get("site_login") else []
     for name, value in wanted.items():
         values |= _assigned(name, inventory.variables.get(name), value)
     lost += [name for name, value in wanted.items() if value is None and name not in VARIABLES]

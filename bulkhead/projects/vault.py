@@ -10,7 +10,8 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-from bulkhead.config import inventory, places, site
+from bulkhead.config import inventory, places
+from bulkhead.config.applications import SITE_PASSWORD
 from bulkhead.config.description.derived_settings import FIXED, PROVIDED
 from bulkhead.config.inventory import Inventory, Select
 from bulkhead.config.problem import listed
@@ -41,7 +42,7 @@ def set_secret(name: str, *, yes: bool = False, select: Select | None = None) ->
         )
     own = inventory.load(select)
     file = opened()
-    is_new = name != site.LOGIN_VARIABLE and name not in (own.application.get("secrets") or ())
+    is_new = name != SITE_PASSWORD and name not in (own.application.get("secrets") or ())
     description = _with_name(own, name, yes=yes) if is_new else None
     try:
         value = (
@@ -63,12 +64,12 @@ def set_secret(name: str, *, yes: bool = False, select: Select | None = None) ->
     value = Verbatim(value) if first_template(value) else value
     parent = own.footprint.identifier(APPLICATION_SECRETS)
     change: dict[str, object] = {parent: (file.values.get(parent) or {}) | {name: value}}
-    if name == site.LOGIN_VARIABLE:
+    if name == SITE_PASSWORD:
         change = {own.footprint.identifier(name): value}
     file.completed(file.values | change, vault=False).save()
     if description:  # last: a value without its name does no harm
         description[0].write_bytes(description[1].encode())
-    needs_converge = name in {site.LOGIN_VARIABLE, *PROVIDED}
+    needs_converge = name in {SITE_PASSWORD, *PROVIDED}
     command = "bulkhead converge" if needs_converge else own.command_line("settings.apply")
     print(streams.typed_again(f"Set {name} in {file.path}. To apply it, run: {command}"))
 
