@@ -32,7 +32,7 @@ def down(_context: Context, branch: str) -> None:
 
 @operation()
 def previews(_context: Context, json: bool = False) -> None:
-    """List the previews."""
+    """List the previews, with their URLs and expiry."""
     with connected() as cluster:
         run.show(PreviewHost(*cluster), as_json=json)
 

@@ -158,7 +158,6 @@ _RECORDS = (
         facts=("release", "busy"),
         ports=(
             Port(1024, ("load_balancers",), "the application's pools", last=65535, variable=POOLS),
-            Port(8450, ("load_balancers",), "previews, on their host", variable="previews_ports"),
             _CATCH_UP_PORT,
         ),
         secrets=(Secret("repository_ssh_host_key", "ssh host key", "the repositories' sshd on all servers"),),

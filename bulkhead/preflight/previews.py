@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from bulkhead.config.description.derived_settings import has_own_database
-from bulkhead.config.previews import PASSWORD_VARIABLE, Previews
+from bulkhead.config.previews import PASSWORD_VARIABLE, PORT, Previews
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.schema import plain, problems_with
 from bulkhead.preflight.cluster import Cluster
@@ -36,6 +36,8 @@ def _host(cluster: Cluster, previews: Previews) -> Iterator[Mistake]:
     if (host := previews.host or servers[0]) not in servers:
         yield "host", f"{host} is not an application server", f"Use one of {listed(servers)}."
         return
+    if any(pool.port == PORT for own in cluster.applications for pool in own.pools.values()):
+        yield "", f"previews need the port {PORT}, which a pool has", "Give that pool another port."
     # As for builds: the tiers rarely use all of their shares, and the kernel kills previews first.
     megabytes, needed = (
         cluster.hosts[host].get("node_memory_megabytes"),

@@ -28,6 +28,7 @@ def test_command_names() -> None:
     assert set(namespace.task_names) == {
         "new", "app.inspect", "app.run", "secrets.generate", "check", "converge", "lab.up", "lab.down",
         "app.add", "app.remove", "app.delete", "app.warnings", "app.runs",
+        "preview.up", "preview.down", "previews",
         "app.check", "app.restart", "settings.show", "settings.import", "secrets.set", "secrets.edit",
         "secrets.recover",
         "secrets.rekey", "secrets.replace-ca", "db.load", "maintenance.on", "maintenance.off",

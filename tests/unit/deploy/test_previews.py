@@ -8,12 +8,16 @@ import pytest
 
 from bulkhead.config.description.application import Application
 from bulkhead.config.previews import Previews, host_settings
+from bulkhead.node.access import entry
+from bulkhead.node.access.caller import Caller
 from bulkhead.node.app_check.cookies import covering
-from bulkhead.node.errors import Refusal
+from bulkhead.node.errors import Forbidden, Refusal
 from bulkhead.node.preview import slots
 from bulkhead.node.preview.environment import filled
 from bulkhead.node.preview.slots import Preview, Slot
 from bulkhead.operations.commands.previews import screen
+from tests.unit.config.test_preflight import World
+from tests.unit.plugins.restricted_keys import APPLICATIONS
 
 APPLICATION = {
     "name": "shop",
@@ -132,3 +136,40 @@ def test_rehearsal_shows_a_branchs_text_as_text():
     assert "\x1b" not in "".join(lines)
     for fact in ("1.25 s", "reads and writes of b", "writes of a", "the reason", "the loss"):
         assert fact in "\n".join(lines)
+
+
+@pytest.mark.parametrize(
+    ("role", "applications", "command"),
+    [
+        *(("previewer", None, command) for command in ("node", "journal", "etcd", "release list", "fence")),
+        *(("previewer", None, f"preview {action}") for action in ("tend", "clear", "step 1 scrub")),
+        *(("viewer", None, command) for command in ("preview down main", "build-preview build")),
+        *(("deployer", ["blog"], command) for command in ("preview list", "build-preview about")),
+    ],
+)
+def test_restricted_key_is_refused(role, applications, command):
+    host_file = {
+        "keys": {"key": {"name": "ann", "role": role, "applications": applications}},
+        "applications": APPLICATIONS,
+    }
+    with pytest.raises(Forbidden):
+        entry.run(Caller.of("key", host_file), command)
+
+
+@pytest.mark.parametrize(
+    ("fields", "where"),
+    [
+        ({}, None),
+        ({"domain": "example.org"}, "previews.domain"),
+        ({"domain": "Previews.example.net"}, "previews.domain"),
+        ({"host": "db1"}, "previews.host"),
+        ({"slots": 3}, "previews.slots"),
+        ({"secrets": ["STRIPE_KEY"]}, "previews.secrets"),
+        ({"production_data": {}}, "previews.production_data"),
+    ],
+)
+def test_preflight_names_the_field(fields, where):
+    world = World()
+    world.common |= {"public_names": ["shop.example.org"], "previews_password": "x" * 20}
+    world.common["previews"] = {"domain": "previews.example.net", "slots": 2, **fields}
+    assert [line.startswith(where) for line in world.lines()] == ([True] if where else [])

@@ -19,7 +19,7 @@ def test_writable_directories_are_linked_idempotently(
     created: list[str] = []
     monkeypatch.setattr(subprocess, "run", lambda command, **_: created.append(command[-1]))
     node: Any = SimpleNamespace(
-        application="shop", links={"data": "/var/lib/shop/data", "a/b": "/mnt/b", "old": "/mnt/old"}
+        user="shop", links={"data": "/var/lib/shop/data", "a/b": "/mnt/b", "old": "/mnt/old"}
     )
     (tmp_path / "app/data/from-source").mkdir(parents=True)
     (tmp_path / "app/old").symlink_to("/mnt/older")
@@ -34,7 +34,7 @@ def test_root_changes_nothing_through_an_earlier_link(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(subprocess, "run", lambda *_, **__: None)
-    node: Any = SimpleNamespace(application="shop", links={"data": f"{tmp_path}/writable", "a/b": "/mnt/b"})
+    node: Any = SimpleNamespace(user="shop", links={"data": f"{tmp_path}/writable", "a/b": "/mnt/b"})
     for directory in ("release/app", "writable/b"):
         (tmp_path / directory).mkdir(parents=True)
     (tmp_path / "release/app/a").symlink_to("data")
