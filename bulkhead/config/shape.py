@@ -25,6 +25,8 @@ RUN_CONNECTIONS = 5
 # The default of role postgres, and the memory for each connection above it.
 USUAL_CONNECTIONS = 150
 CONNECTION_MEGABYTES = 10
+# More from this much memory on. The steps lie between the usual sizes of hosts.
+CONNECTIONS_BY_MEGABYTES = {0: USUAL_CONNECTIONS, 5000: 400, 11000: 800, 22000: 1600}
 
 VOLUME_FIELDS = ("id", "state", "quota_gigabytes")
 
@@ -211,15 +213,19 @@ def pooled_connections(raw: Any, workers: int, pgbouncer: int) -> dict[str, int]
 
 
 def connection_limit(connections: int, node_memory_megabytes: int, reserved: int = 8) -> int:
-    """Value of postgres_max_connections: 150, or more if the application needs it and the memory allows it.
+    """Value of postgres_max_connections: by the host's memory, or more if the applications need it and the
+    memory allows it.
 
-    In steps of 50, because a change restarts every database server.
+    It leaves room for more applications and grows in steps of 50, because a change restarts every database
+    server.
     """
+    memory = int(node_memory_megabytes)
+    least = max(limit for megabytes, limit in CONNECTIONS_BY_MEGABYTES.items() if memory >= megabytes)
     needed = -(-(int(connections) + int(reserved)) // 50) * 50
-    return max(USUAL_CONNECTIONS, min(needed, int(node_memory_megabytes) // CONNECTION_MEGABYTES))
+    return max(least, min(needed, memory // CONNECTION_MEGABYTES))
 
 
-def postgres_sizing(node_memory_megabytes: int, max_connections: int) -> dict[str, int]:
+def postgres_sizing(node_memory_megabytes: int, connections: int) -> dict[str, int]:
     """PostgreSQL's memory settings in megabytes, from the memory for PostgreSQL, etcd and Patroni.
 
     By the manual's advice, shared_buffers is a quarter of the memory and effective_cache_size three quarters.
@@ -232,7 +238,7 @@ def postgres_sizing(node_memory_megabytes: int, max_connections: int) -> dict[st
         "effective_cache_size_megabytes": max(64, memory * 3 // 4),
         "maintenance_work_mem_megabytes": min(1024, max(16, memory // 16)),
         "max_wal_size_megabytes": min(8192, max(1024, memory // 8)),
-        "work_mem_megabytes": max(1, memory // 4 // (2 * max(1, int(max_connections)))),
+        "work_mem_megabytes": max(1, memory // 4 // (2 * max(1, int(connections)))),
     }
 
 

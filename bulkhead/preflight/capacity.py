@@ -5,12 +5,14 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bulkhead.config.applications import has_cache
+from bulkhead.config.capacity import sizes
 from bulkhead.config.capacity.balancing import haproxy_internal_connections
 from bulkhead.config.capacity.memory import APPLICATION, SYSTEM_MEGABYTES, consumers
 from bulkhead.config.capacity.sizes import QUEUE_PARENT_MEGABYTES, HostCapacity, once, peak, twice
 from bulkhead.config.description.application import Application
 from bulkhead.config.environment import PERCENT, Environment
 from bulkhead.config.problem import Problem, listed
+from bulkhead.config.schema import plain
 from bulkhead.config.shape import (
     QUEUE_CHILD_MEGABYTES,
     database_connections,
@@ -98,7 +100,11 @@ def _clients(cluster: Cluster) -> Iterator[Problem]:
 
 
 def _memory(cluster: Cluster) -> Iterator[Problem]:
-    described, *additional = (application.model_dump() for application in cluster.applications)
+    described, *additional = (
+        sizes.reserved(plain(own.variable("application")), own.application.model_dump())
+        for own in (cluster, *cluster.additional.values())
+        if own.application
+    )
     for host, variables in cluster.hosts.items():
         memory = variables.get("node_memory_megabytes")
         if not isinstance(memory, int):

@@ -15,8 +15,7 @@ from jinja2 import pass_context
 from bulkhead.config import places, shape
 from bulkhead.config.applications import SCOPE, descriptions
 from bulkhead.config.capacity import ceiling
-from bulkhead.config.capacity.memory import APPLICATION, divide
-from bulkhead.config.capacity.sizes import BEAT_MEGABYTES, HostCapacity, nodes_of, peak
+from bulkhead.config.capacity.sizes import BEAT_MEGABYTES, HostCapacity, nodes_of
 from bulkhead.config.description.defaults import beside, completed
 from bulkhead.config.logins import previous_logins
 from bulkhead.config.places import project_script
@@ -59,6 +58,12 @@ def _completed(context: Any, application: Any, everyone: Sequence[Any] = ()) -> 
     return completed(
         plain(application), lambda: beside(nodes, application, everyone or _descriptions(context))
     )
+
+
+def _applications(context: Any) -> list[tuple[Any, Any]]:
+    """The descriptions of all applications, as written and as completed."""
+    everyone = _descriptions(context)
+    return [(own, _completed(context, own, everyone)) for own in everyone]
 
 
 def _descriptions(context: Any) -> list[Any]:
@@ -105,23 +110,18 @@ def memory_share(context: Any, megabytes: int, tier: str) -> int:
     """A tier's share of this host's memory: `node_memory_megabytes | memory_share('databases')`."""
     host = context["inventory_hostname"]
     tiers = [group for group in TIERS if group == tier or host in _hosts_of(context, group)]
-    node = HostCapacity(megabytes, "app_servers" in tiers, "workers" in tiers)
-    minimums = {}
-    if node.pools or node.queues:
-        beat = context.get("celery_beat_memory_megabytes", BEAT_MEGABYTES)
-        everyone = _descriptions(context)
-        minimums[APPLICATION] = sum(peak(_completed(context, own, everyone), node, beat) for own in everyone)
-    return divide(megabytes, tiers, minimums)[tier]
+    applications = _applications(context) if {"app_servers", "workers"} & set(tiers) else []
+    beat = context.get("celery_beat_memory_megabytes", BEAT_MEGABYTES)
+    return ceiling.tier_shares(megabytes, tiers, applications, beat)[tier]
 
 
 @pass_context
-def memory_limits(context: Any, megabytes: int, application: str) -> Mapping[str, Any]:
+def memory_limits(context: Any, megabytes: int) -> Mapping[str, Any]:
     """The value of `release_memory_limits`; empty on a host that runs no application."""
     tiers = [group for group in TIERS if context["inventory_hostname"] in _hosts_of(context, group)]
-    everyone = _descriptions(context)
-    applications = ((own, _completed(context, own, everyone)) for own in everyone)
+    applications = _applications(context) if {"app_servers", "workers"} & set(tiers) else []
     beat = context.get("celery_beat_memory_megabytes", BEAT_MEGABYTES)
-    return ceiling.limits(int(megabytes), tiers, applications, int(beat)).get(application) or {}
+    return ceiling.limits(int(megabytes), tiers, applications, int(beat))
 
 
 def node_servers(hosts: Sequence[str], hostvars: Mapping[str, Any]) -> list[dict[str, str]]:

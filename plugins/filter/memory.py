@@ -8,6 +8,16 @@ from bulkhead.config.capacity.ceiling import Limits
 from bulkhead.node.application.memory_use import ALL, DROP_IN, PIN, PINS, UNITS, slice_of
 
 
+def memory_plans(
+    limits: Mapping[str, Any], application: str, observed: Mapping[str, Any]
+) -> dict[str, list[Any]]:
+    """memory_plan for this application, and for all that have limits."""
+    plans = [memory_plan(own, name, observed) for name, own in {application: {}, **limits}.items()]
+    files = {file["path"]: file for plan in plans for file in plan["files"]}
+    warnings = dict.fromkeys(warning for plan in plans for warning in plan["warnings"])
+    return {"files": list(files.values()), "warnings": list(warnings)}
+
+
 def memory_plan(limits: Limits, application: str, observed: Mapping[str, Any]) -> dict[str, list[Any]]:
     """The `files` for bulkhead_files, and `warnings` about limits that are below an observed peak."""
     files, warnings = [], []
@@ -66,4 +76,4 @@ def _file(path: Path, section: str, **settings: str) -> dict[str, Any]:
 
 class FilterModule:
     def filters(self) -> dict[str, Any]:
-        return {"memory_plan": memory_plan}
+        return {"memory_plans": memory_plans}

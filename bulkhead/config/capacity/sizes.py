@@ -1,12 +1,13 @@
 """Sizes of pools and queues that the description leaves out, from the memory of the hosts that run them.
 
-Such a `memory_megabytes` is a share, which decides the number of processes. ceiling.py has the limit.
+Such a `memory_megabytes` is a share, which decides the number of processes. Only what those processes need
+is reserved, and the rest is free for applications in later slots. ceiling.py has the limit.
 
 Roles, preflight and operations all get their numbers here. Pure functions on plain data, because
 loading the models would slow down `bulkhead status`.
 """
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from bulkhead.config.capacity.memory import SYSTEM_MEGABYTES, for_application
@@ -27,6 +28,9 @@ LEAST_PROCESSES = 2
 USUAL_MEGABYTES = 384
 LEAST_MEGABYTES = 256
 
+# The field with the number of processes, and the memory of their parent.
+_KINDS = {"pools": ("workers", 0), "queues": ("concurrency", QUEUE_PARENT_MEGABYTES)}
+
 
 class HostCapacity(NamedTuple):
     """Memory of a host without the shares of its other tiers, and whether it runs pools and queues."""
@@ -36,6 +40,8 @@ class HostCapacity(NamedTuple):
     queues: bool
     reserved_megabytes: int = 0  # by the limits of other applications
     other_shares: int = 0  # their pools and queues without a limit
+    earlier_megabytes: int = 0  # reserved by the applications in earlier slots
+    is_full: bool = False  # the applications cannot all keep their processes
 
 
 # Called only if a size is missing: reading every host takes time.
@@ -103,11 +109,48 @@ def peak(application: Mapping[str, Any], node: HostCapacity, beat_megabytes: int
     return 2 * sum(twice(application, node, beat_megabytes).values()) + sum(once(application, node).values())
 
 
-def shared(node: HostCapacity, others: Collection[Mapping[str, Any]]) -> HostCapacity:
-    """The host, if it also runs these applications, whose missing sizes are not filled in yet."""
-    return node._replace(
-        reserved_megabytes=sum(peak(other, node) for other in others),
-        other_shares=sum(_shares(other, node) for other in others),
+def reserved(written: Mapping[str, Any], completed: Mapping[str, Any]) -> dict[str, Any]:
+    """The completed description, with each share lowered to what its processes need."""
+    result = dict(completed)
+    for kind in _KINDS:
+        declared = written.get(kind)
+        declared = declared if isinstance(declared, Mapping) else {}
+        for name, entry in _entries(completed, kind).items():
+            fields = declared.get(name)
+            if not (isinstance(fields, Mapping) and "memory_megabytes" in fields) and _megabytes(entry):
+                result[kind] = {**result[kind], name: {**entry, "memory_megabytes": _needed(kind, entry)}}
+    return result
+
+
+def _needed(kind: str, entry: Mapping[str, Any]) -> int:
+    """The part of its share that the processes of a pool or queue need."""
+    field, parent = _KINDS[kind]
+    count = _number(entry.get(field), 1)
+    return min(_megabytes(entry), parent + count * PROCESS_MEGABYTES if count > 1 else LEAST_MEGABYTES)
+
+
+def shared(
+    nodes: Collection[HostCapacity], applications: Sequence[Mapping[str, Any]], position: int
+) -> frozenset[HostCapacity]:
+    """The hosts as the application at this position sees them. `applications` are in the order of their
+    slots, and their missing sizes are not filled in yet."""
+    taken = [dict.fromkeys(nodes, 0)]  # before each application, and after the last
+    for application in applications:
+        left = [
+            node._replace(reserved_megabytes=megabytes, earlier_megabytes=megabytes)
+            for node, megabytes in taken[-1].items()
+        ]
+        own = reserved(application, _sized_on(application, left))
+        taken.append({node: taken[-1][node] + peak(own, node) for node in nodes})
+    others = [*applications[:position], *applications[position + 1 :]]
+    return frozenset(
+        node._replace(
+            reserved_megabytes=sum(peak(other, node) for other in others),
+            other_shares=sum(_shares(other, node) for other in others),
+            earlier_megabytes=taken[position][node],
+            is_full=any(taken[-1][host] > host.megabytes - SYSTEM_MEGABYTES for host in nodes),
+        )
+        for node in nodes
     )
 
 
@@ -120,27 +163,48 @@ def _shares(application: Mapping[str, Any], node: HostCapacity) -> int:
 def sized(application: Mapping[str, Any], nodes: Nodes = unknown) -> dict[str, Any]:
     """The description with sizes for every pool and queue. Pools have a kind; invalid parts stay as they
     are."""
-    pools = _unsized(application, "pools", ("memory_megabytes", "workers"))
-    queues = _unsized(application, "queues", ("memory_megabytes", "concurrency"))
-    if not pools and not queues:
-        return dict(application)
-    known = nodes()
-    shares = {node: _share(application, node) for node in known}
+    if any(_unsized(application, kind, ("memory_megabytes", field)) for kind, (field, _) in _KINDS.items()):
+        return _sized_on(application, nodes())
+    return dict(application)
+
+
+def _sized_on(application: Mapping[str, Any], nodes: Collection[HostCapacity]) -> dict[str, Any]:
+    """An application in a later slot changes no size while the hosts have memory for its processes too.
+    Otherwise all divide the memory equally."""
     result = dict(application)
-    for kind, entries, field, parent in (
-        ("pools", pools, "workers", 0),
-        ("queues", queues, "concurrency", QUEUE_PARENT_MEGABYTES),
-    ):
-        hosts = [node for node in known if getattr(node, kind)]
-        share = min((shares[node] for node in hosts), default=USUAL_MEGABYTES)
+    for kind, (field, _) in _KINDS.items():
+        entries = _unsized(application, kind, ("memory_megabytes", field))
+        hosts = [node for node in nodes if getattr(node, kind)]
+        equal = min((_share(application, node) for node in hosts), default=USUAL_MEGABYTES)
+        in_turn = min((_share_in_turn(application, node) for node in hosts), default=USUAL_MEGABYTES)
+        # Celery replaces a process at its part of the share, which must happen below the limit.
+        in_turn = min(in_turn, max(equal, min((_spare(application, node) for node in hosts), default=0)))
         processors = min((node.megabytes for node in hosts), default=0) // MEGABYTES_PER_PROCESSOR
         maximum = max(LEAST_PROCESSES, processors // max(1, len(entries)))
         for name, entry in entries.items():
-            memory = _number(entry.get("memory_megabytes"), share)
-            fitting = max(1, (memory - parent) // PROCESS_MEGABYTES)
-            sizes = {"memory_megabytes": share, field: min(fitting, maximum)}
-            result[kind] = {**result[kind], name: {**sizes, **entry}}
+            own = _with_share(kind, entry, in_turn, maximum)
+            if any(node.is_full for node in hosts) and not _needed(kind, own) <= equal <= in_turn:
+                own = _with_share(kind, entry, equal, maximum)
+            result[kind] = {**result[kind], name: own}
     return result
+
+
+def _with_share(kind: str, entry: Mapping[str, Any], share: int, most_processes: int) -> dict[str, Any]:
+    field, parent = _KINDS[kind]
+    fitting = max(1, (_megabytes(entry, share) - parent) // PROCESS_MEGABYTES)
+    return {"memory_megabytes": share, field: min(fitting, most_processes), **entry}
+
+
+def _share_in_turn(application: Mapping[str, Any], node: HostCapacity) -> int:
+    """The share that the application had before those in later slots were added."""
+    return _share(application, node._replace(reserved_megabytes=node.earlier_megabytes, other_shares=0))
+
+
+def _spare(application: Mapping[str, Any], node: HostCapacity) -> int:
+    """The memory above all minimums, in steps of 32 MB. No limit that ceiling.py derives is lower."""
+    minimums = LEAST_MEGABYTES * (_shares(application, node) + node.other_shares)
+    fixed = SYSTEM_MEGABYTES + node.reserved_megabytes + peak(application, node)
+    return (node.megabytes - fixed - minimums) // 32 * 32
 
 
 def _share(application: Mapping[str, Any], node: HostCapacity) -> int:
@@ -154,19 +218,21 @@ def _share(application: Mapping[str, Any], node: HostCapacity) -> int:
 def _unsized(
     application: Mapping[str, Any], kind: str, fields: tuple[str, ...]
 ) -> dict[str, Mapping[str, Any]]:
-    items = application.get(kind)
     return {
         name: entry
-        for name, entry in (items.items() if isinstance(items, Mapping) else ())
-        if isinstance(entry, Mapping) and entry.get("kind") != "tcp" and not set(fields) <= entry.keys()
+        for name, entry in _entries(application, kind).items()
+        if entry.get("kind") != "tcp" and not set(fields) <= entry.keys()
     }
 
 
-def _items(application: Mapping[str, Any], kind: str) -> list[Mapping[str, Any]]:
+def _entries(application: Mapping[str, Any], kind: str) -> dict[str, Mapping[str, Any]]:
     items = application.get(kind)
-    return [
-        item for item in (items.values() if isinstance(items, Mapping) else ()) if isinstance(item, Mapping)
-    ]
+    pairs = items.items() if isinstance(items, Mapping) else ()
+    return {name: entry for name, entry in pairs if isinstance(entry, Mapping)}
+
+
+def _items(application: Mapping[str, Any], kind: str) -> list[Mapping[str, Any]]:
+    return list(_entries(application, kind).values())
 
 
 def _megabytes(entry: Mapping[str, Any], default: int = 0) -> int:

@@ -22,13 +22,16 @@ def completed(application: Any, nodes: Nodes = unknown) -> Any:
 
 def beside(nodes: Nodes, application: Any, applications: Iterable[Any]) -> frozenset[HostCapacity]:
     """The hosts of an application, with the claims of the other `applications` to their memory."""
-    own = application.get("slot", 0) if isinstance(application, Mapping) else 0
-    others = [
-        _unsized(other)
-        for other in applications
-        if isinstance(other, Mapping) and other.get("slot", 0) != own
-    ]
-    return frozenset(shared(node, others) for node in nodes())
+    if not isinstance(application, Mapping):
+        return nodes()
+    by_slot = {_slot(own): _unsized(own) for own in (*applications, application) if isinstance(own, Mapping)}
+    slots = sorted(by_slot)
+    return shared(nodes(), [by_slot[slot] for slot in slots], slots.index(_slot(application)))
+
+
+def _slot(application: Mapping[str, Any]) -> int:
+    slot = application.get("slot")
+    return slot if isinstance(slot, int) else 0
 
 
 def _unsized(application: Mapping[str, Any]) -> dict[str, Any]:

@@ -188,6 +188,8 @@ def _changes(before: Inventory, after: Inventory, groups: list[str]) -> Iterator
     """New tiers and limits. Pools and queues without a limit of their own leave room for the new ones."""
     if groups:
         yield f"  new tiers on every host: {', '.join(groups)}"
+    if shrunk := [host for host, share in _shares(after) if (host, share) not in _shares(before)]:
+        yield f"  less memory for the other tiers of {listed(shrunk)}: PostgreSQL and brokers there restart"
     old = dict(_limits(before))
     for name, limit in _limits(after):
         if old.get(name) != limit:
@@ -206,12 +208,32 @@ def _limits(inventory: Inventory) -> Iterator[tuple[str, str]]:
 
 def _derived_limits(inventory: Inventory) -> dict[str, int]:
     """The lowest of all hosts, by unit name."""
-    inventory = inventory.cluster
-    completed = (own.application for own in inventory.per_application)
-    applications = list(zip(descriptions(inventory.variables), completed, strict=True))
     lowest: dict[str, int] = {}
-    for host in (*inventory.hosts("app_servers"), *inventory.hosts("workers")):
-        groups = [tier.group for tier in tiers_of(inventory, host.name)]
-        for own in ceiling.limits(host.literal("node_memory_megabytes", 0), groups, applications).values():
+    for _, megabytes, groups in _application_hosts(inventory):
+        for own in ceiling.limits(megabytes, groups, _applications(inventory)).values():
             lowest |= {unit: min(limit, lowest.get(unit, limit)) for unit, limit in own["derived"].items()}
     return lowest
+
+
+def _shares(inventory: Inventory) -> list[tuple[str, list[int]]]:
+    """For each host, the memory of the tiers that restart when it changes."""
+    applications, result = _applications(inventory), []
+    for host, megabytes, groups in _application_hosts(inventory):
+        shares = ceiling.tier_shares(megabytes, groups, applications)
+        result.append((host, [shares[group] for group in ("databases", "brokers") if group in shares]))
+    return result
+
+
+def _application_hosts(inventory: Inventory) -> Iterator[tuple[str, int, list[str]]]:
+    """The name, memory and tiers of each."""
+    cluster = inventory.cluster
+    for name in dict.fromkeys(
+        host.name for host in (*cluster.hosts("app_servers"), *cluster.hosts("workers"))
+    ):
+        megabytes = cluster.host(name).literal("node_memory_megabytes", 0)
+        yield name, megabytes, [tier.group for tier in tiers_of(cluster, name)]
+
+
+def _applications(inventory: Inventory) -> list[tuple[Any, Any]]:
+    completed = (own.application for own in inventory.cluster.per_application)
+    return list(zip(descriptions(inventory.cluster.variables), completed, strict=True))

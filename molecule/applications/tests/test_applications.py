@@ -395,7 +395,7 @@ def test_removal_keeps_the_data_until_it_is_deleted():
     bulkhead("app.delete", "blog", "--yes", exit_code=RefusedError.exit_code)
     with under_load("shop"):
         bulkhead("app.remove", "blog", "--yes")
-        assert max_connections() < connections
+        assert max_connections() == connections
         for host in HOSTS:
             assert on(host, "systemctl list-units --no-legend --type=service,socket,timer '*blog*'") == ""
         assert on("host1", "sudo -iu postgres psql -Atc 'SELECT count(id) FROM entries_row' blog") == str(

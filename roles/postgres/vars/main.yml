@@ -8,7 +8,10 @@ __postgres_rest_url: https://{{ node_address }}:8008
 __postgres_curl: >-
   curl --silent --fail --noproxy '*' --cacert {{ pki_directory | quote }}/ca.crt {{ __postgres_rest_url }}
 __postgres_member_names: "{{ postgres_members | map(attribute='name') }}"
-__postgres_sizes: "{{ postgres_memory_megabytes | postgres_sizing(postgres_max_connections) }}"
+__postgres_sizes: "{{ postgres_memory_megabytes | postgres_sizing(__postgres_busy_connections) }}"
+# The rest of postgres_max_connections is room for more applications, and needs no work_mem yet.
+__postgres_busy_connections: >-
+  {{ [[150, postgres_databases | map(attribute='connections') | sum] | max, postgres_max_connections | int] | min }}
 
 __postgres_extension_packages: >-
   {{ postgres_databases | extension_packages(__postgres_version, postgres_extension_packages) }}

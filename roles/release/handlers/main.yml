@@ -9,7 +9,7 @@
   ansible.builtin.shell:
     cmd: |
       set -eo pipefail
-      for slice in $(systemctl show --value --property=Slice '{{ release_application }}-*@*.service' | sort -u); do
+      for slice in $(systemctl show --value --property=Slice {{ __release_limited_units }} | sort -u); do
           systemd-run --scope --quiet --collect --slice="$slice" true
       done
     executable: /bin/bash

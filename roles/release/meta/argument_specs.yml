@@ -105,5 +105,5 @@ argument_specs:
         type: dict
         default: {}
         description: >-
-          Limits in MB: the `ceiling` of all applications, this `application`, and its `derived` and `explicit` pools
-          and queues by unit name.
+          Limits in MB, for each application by name: the `ceiling` of all, the `application`, and its `derived` and
+          `explicit` pools and queues by unit name. Only used without release_suffix.

@@ -10,6 +10,7 @@
 
 - name: Memory
   ansible.builtin.import_tasks: memory.yml
+  when: release_suffix | length == 0 # for all applications
 
 - name: Service
   ansible.builtin.import_tasks: service.yml

@@ -33,6 +33,9 @@ __release_direct_settings: >-
      | combine(release_direct_environment) }}
 
 __release_memory_plan: >-
-  {{ release_memory_limits | memory_plan(release_application, __release_memory_use.stdout | from_json) }}
+  {{ release_memory_limits | memory_plans(release_application, __release_memory_use.stdout | from_json) }}
+__release_limited_units: >-
+  {{ ([release_application] + release_memory_limits | list) | unique | product(['-*@*.service']) | map('join')
+     | map('quote') | join(' ') }}
 
 __release_egress_table: bulkhead_egress{{ release_suffix | replace('-', '_') }}

@@ -4,11 +4,11 @@ import itertools
 
 import pytest
 
-from bulkhead.config.capacity.ceiling import limits
-from bulkhead.config.capacity.memory import APPLICATION, divide, for_application
-from bulkhead.config.capacity.sizes import HostCapacity, peak
+from bulkhead.config.capacity.ceiling import limits, tier_shares
+from bulkhead.config.capacity.memory import APPLICATION, for_application
+from bulkhead.config.capacity.sizes import HostCapacity
 from bulkhead.config.description.defaults import beside, completed
-from plugins.filter.memory import memory_plan
+from plugins.filter.memory import memory_plan, memory_plans
 
 TIERS = [
     "app_servers",
@@ -35,7 +35,7 @@ def limits_of(megabytes, groups, *fields):
 
 
 @pytest.mark.parametrize(
-    ("megabytes", "fields", "web"), [(3800, [{}], 800), (3800, [JOBS], 768), (8192, [JOBS] * 3, 2304)]
+    ("megabytes", "fields", "web"), [(3800, [{}], 800), (3800, [JOBS], 768), (8192, [JOBS] * 3, 1280)]
 )
 def test_pool_grows_on_a_host_with_every_tier(megabytes, fields, web):
     assert limits_of(megabytes, TIERS, *fields)["app0"]["derived"]["app0-web"] == web
@@ -56,11 +56,39 @@ def test_ceiling_is_the_tiers_share_and_no_limit_is_below_a_pools_share():
     kinds = [{}, JOBS, FIXED]
     for megabytes, *fields in itertools.product(range(2000, 33000, 900), kinds, kinds):
         applications = described(megabytes, TIERS, *fields)
-        needed = sum(peak(own, HostCapacity(megabytes, True, True)) for _, own in applications)
+        shares = tier_shares(megabytes, TIERS, applications)
         own = limits(megabytes, TIERS, applications)["app0"]
-        assert own["ceiling"] == divide(megabytes, TIERS, {APPLICATION: needed})[APPLICATION]
+        assert 0 <= own["ceiling"] - shares[APPLICATION] <= shares["databases"] // 2
         share = applications[0][1]["pools"]["web"]["memory_megabytes"]
         assert share <= (own["derived"] | own["explicit"])["app0-web"] < own["application"] < own["ceiling"]
+
+
+@pytest.mark.parametrize("megabytes", [7900, 16000, 65536])
+def test_added_application_changes_no_size_and_no_tier(megabytes):
+    groups, mail = TIERS[:5], {"queues": {"mail": None}}
+    before, after = described(megabytes, groups, mail), described(megabytes, groups, mail, mail)
+    assert after[0] == before[0]
+    assert tier_shares(megabytes, groups, after) == tier_shares(megabytes, groups, before)
+
+
+def test_applications_keep_their_workers_until_the_host_is_full():
+    def workers(count):
+        return [own["pools"]["web"]["workers"] for _, own in described(2304, ["app_servers"], *[{}] * count)]
+
+    assert [workers(count) for count in (1, 2, 3, 4)] == [[2], [2, 2], [2, 2, 1], [1, 1, 1, 1]]
+
+
+def test_tiers_shrink_for_an_application_that_needs_more_than_the_page_cache():
+    large = {"pools": {"web": {"memory_megabytes": 2048}}}
+    before, after = (tier_shares(8192, TIERS, described(8192, TIERS, *own)) for own in ([{}], [{}, large]))
+    assert after["databases"] < before["databases"]
+
+
+def test_limits_of_all_applications_are_written_together():
+    plan = memory_plans(limits_of(2304, ["app_servers"], {}, {}), "app0", {})
+    paths = [file["path"].removeprefix("/etc/systemd/system/") for file in plan["files"]]
+    assert len(paths) == len(set(paths))
+    assert {"app0-web@.service.d/10-memory.conf", "app1-web@.service.d/10-memory.conf"} <= set(paths)
 
 
 @pytest.mark.parametrize(

@@ -64,5 +64,10 @@ def test_two_releases_fit_a_host_that_runs_everything(megabytes, more):
 
 def test_connection_limit_grows_with_the_pools():
     assert connection_limit(100, 1024) == 150
-    assert connection_limit(280, 32768) == 300
+    assert connection_limit(280, 4096) == 300
     assert connection_limit(280, 1024) == 150  # preflight explains it
+
+
+@pytest.mark.parametrize(("megabytes", "limit"), [(3800, 150), (7900, 400), (8192, 400), (65536, 1600)])
+def test_connection_limit_has_room_for_more_applications(megabytes, limit):
+    assert connection_limit(50, megabytes) == connection_limit(limit - 8, megabytes) == limit

@@ -11,7 +11,8 @@ release_trusted_certificates: >-
      if groups | tier_hosts(needs_system_ca=true) | length > 0 else [] }}
 release_user_id: "{{ application_user_id }}"
 release_packages: "{{ application.packages | default([]) }}"
-release_memory_limits: "{{ node_memory_megabytes | memory_limits(application.name) }}"
+# Each application changes the others' limits. They are all written with the first, so that the others can be skipped.
+release_memory_limits: "{{ {} if application_suffix else node_memory_megabytes | memory_limits }}"
 release_links: "{{ application | release_links }}"
 # Mount points of the volumes, and of uploaded files elsewhere. The leading `-` allows the directory to be missing.
 release_writable_paths: >-

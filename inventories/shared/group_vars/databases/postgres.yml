@@ -24,7 +24,10 @@ postgres_max_connections: >-
        query('per_application', '__postgres_peak') | sum if all_applications | selectattr('pooling') | list
        else 0] | max
       + (5 if postgres_monitored else 0))
-     | connection_limit(node_memory_megabytes, postgres_reserved_connections | default(8)) }}
+     | connection_limit(__postgres_smallest_host_megabytes, postgres_reserved_connections | default(8)) }}
+# All members must have the same limit.
+__postgres_smallest_host_megabytes: >-
+  {{ groups[databases_group] | map('extract', hostvars, 'node_memory_megabytes') | map('int') | min }}
 
 # The peak number of connections that the application's pools and queues can hold. Migrations run before that peak,
 # while the share reserved for the release switch is free.
