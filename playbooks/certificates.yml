@@ -20,6 +20,7 @@
       ansible.builtin.include_role:
         name: pki
         apply: {tags: pki}
+      vars: {pki_public_names: "{{ additional_public_names }}"}
       when: __certificates_file.stat.exists
       tags: pki
   post_tasks:

@@ -13,6 +13,7 @@
       when: inventory_hostname in acme_load_balancers
   roles:
     - role: pki
+      vars: {pki_public_names: "{{ additional_public_names }}"}
     - role: haproxy
     - role: keepalived
       when: cluster_vips | length > 0

@@ -19,6 +19,7 @@ SECRETS = (
     ),
     *(
         "etc/bulkhead/pki/node.key*",
+        "etc/bulkhead/pki/public/node.key*",
         "etc/bulkhead/repository-ssh/host_key",
         "etc/bulkhead/volume-backup.json",
     ),

@@ -59,7 +59,7 @@ def state_of(unit: str) -> str:
 def certificates(_settings: Settings) -> dict[str, str]:
     """The host's certificate and CAs in PEM format, by file name. The controller parses them."""
     texts = {}
-    for name in ("node.crt.previous", "ca.crt.previous", "node.crt", "ca.crt"):
+    for name in ("node.crt.previous", "ca.crt.previous", "node.crt", "ca.crt", "public/node.crt"):
         with contextlib.suppress(FileNotFoundError):
             texts[name] = "\n".join(CERTIFICATE.findall(pathlib.Path(PKI, name).read_text(errors="replace")))
     return texts

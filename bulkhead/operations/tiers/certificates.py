@@ -32,7 +32,12 @@ def renew(
         return False
     say(f"Renewing the certificates of {listed(due)}.")
     # The same names, because this inventory may be older or newer than the last converge.
-    variables = {"renewed_names": due, "pki_names": "{{ renewed_names[inventory_hostname] }}"}
+    variables = {
+        "renewed_names": due,
+        "renewed_public_names": {name: _public_names(nodes[name].certificates) for name in due},
+        "pki_names": "{{ renewed_names[inventory_hostname] }}",
+        "additional_public_names": "{{ renewed_public_names[inventory_hostname] }}",
+    }
     try:
         playbooks.run_playbook(
             "certificates", ["--limit", ",".join(due)], variables, again="converge", to_stderr=True
@@ -56,10 +61,21 @@ def _names_if_due(host: Host, files: Mapping[str, str]) -> list[str]:
             certificate = x509.load_pem_x509_certificate(files["node.crt"].encode())
             is_due = certificate.not_valid_after_utc < datetime.now(UTC) + renewal_period(host, certificate)
             if is_due or "node.crt.previous" in files:  # a service has not loaded it
-                subject = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
-                others = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-                return list(dict.fromkeys(str(name.value) for name in (*subject, *others)))
+                return _names(certificate)
     return []
+
+
+def _public_names(files: Mapping[str, str]) -> list[str]:
+    """The names in a load balancer's second certificate, if it has one."""
+    with contextlib.suppress(KeyError, ValueError):
+        return _names(x509.load_pem_x509_certificate(files["public/node.crt"].encode()))
+    return []
+
+
+def _names(certificate: x509.Certificate) -> list[str]:
+    subject = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+    others = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    return list(dict.fromkeys(str(name.value) for name in (*subject, *others)))
 
 
 def _has_same_authorities(host: Host, files: Mapping[str, str]) -> bool:

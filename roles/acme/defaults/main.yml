@@ -5,6 +5,9 @@
 acme_enabled: false
 # One certificate for each name, so that a name without DNS does not block the others.
 acme_names: "{{ all_public_names | default(public_names) }}"
+
+# HAProxy serves it for names that have no certificate from the CA yet.
+acme_fallback_certificate: "{{ pki_directory }}/node.crt"
 acme_directory_url: https://acme-v02.api.letsencrypt.org/directory
 acme_email: ""
 # `bulkhead secrets` generates it. Preflight requires it if ACME is enabled.

@@ -25,6 +25,10 @@ argument_specs:
         elements: str
         default: "{{ all_public_names | default(public_names) }}"
         description: DNS names, with one certificate for each. Wildcards need acme_dns_provider.
+      acme_fallback_certificate:
+        type: path
+        default: "{{ pki_directory }}/node.crt"
+        description: The certificate for names that have none from the CA yet.
       acme_directory_url:
         type: str
         default: https://acme-v02.api.letsencrypt.org/directory

@@ -15,7 +15,7 @@
         mode: "0600"
       # For HAProxy. Listed normally, the host's certificate would match the public names before those of the CA.
       - path: "{{ __acme_directory }}/default.list"
-        content: "{{ pki_directory }}/node.crt *\n"
+        content: "{{ acme_fallback_certificate }} *\n"
         mode: "0644"
       - path: "{{ __acme_directory }}/ca.crt"
         content: "{{ acme_ca_certificate }}"

@@ -54,6 +54,7 @@ haproxy_certificates: []
 # Also serves the certificates of role acme, each for its own name.
 haproxy_acme: {}
 haproxy_pki_directory: /etc/bulkhead/pki
+haproxy_fallback_certificate: ""
 
 # 0 means one per core. If other programs keep the cores busy, one thread is faster, because threads wait for each
 # other.

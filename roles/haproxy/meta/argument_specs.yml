@@ -276,6 +276,10 @@ argument_specs:
         type: path
         default: /etc/bulkhead/pki
         description: Directory with ca.crt, node.crt and node.key of this host.
+      haproxy_fallback_certificate:
+        type: str
+        default: ""
+        description: Certificate file for visitors, without ACME and haproxy_certificates. Empty for the host's own.
       haproxy_certificates:
         type: list
         elements: dict

@@ -2,6 +2,8 @@
 # The subject of the certificate, and all names and addresses that peers use for the host.
 pki_names: "{{ [inventory_hostname, node_address] + pki_alternative_names }}"
 pki_alternative_names: []
+# With these, the host gets a second key and certificate in the subdirectory `public`, which has them and pki_names.
+pki_public_names: []
 
 # Every converge leaves at least two years of validity, and renews at most every 90 days. Apple's clients reject more
 # than 825 days. With a different validity, certificates are renewed in their last 90 days.

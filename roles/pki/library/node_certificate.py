@@ -3,9 +3,11 @@
 It also creates the group that may read the key. Two states, one task each:
 
 - `requested` generates the key if there is none, and reports what is missing. `csr` is empty if the
-  existing certificate is valid; `current` is true if nothing has to be installed.
-- `installed` checks that key, certificate and CAs belong together, then writes them. It keeps what it
-  replaces as `NAME.previous`, and returns `pending`, until certificate_reload has reloaded the services.
+  existing certificate is valid; `current` is true if nothing has to be installed. Besides `names`, the
+  request has those of `kept_names` that the existing certificate has.
+- `installed` checks that key, certificate and CAs belong together, then writes them. With `keep_previous`,
+  it keeps what it replaces as `NAME.previous`, and returns `pending`, until certificate_reload has reloaded
+  the services.
 
 community.crypto signs on the controller. On hosts, its modules would need python3-cryptography, could report
 nothing under --check on a host without it, and would take five round trips instead of one.
@@ -71,6 +73,10 @@ class Openssl:
 
     def key_of_certificate(self, certificate: str) -> str | None:
         return self("x509", "-noout", "-pubkey", data=certificate)
+
+    def names(self, certificate: str) -> set[str]:
+        extension = certificate and self("x509", "-noout", "-ext", "subjectAltName", data=certificate)
+        return names_in(extension or "")
 
     def public_key(self, key: str) -> str | None:
         return self("pkey", "-pubout", data=key)
@@ -141,7 +147,7 @@ class Node:
         if not text or self.read(name) == text:
             return
         self.changed = True
-        if name in PREVIOUS and self.read(name):
+        if name in PREVIOUS and self.read(name) and self.module.params["keep_previous"]:
             self.pending = True
             if not self.read(PREVIOUS[name]):
                 self.write(PREVIOUS[name], self.read(name))
@@ -172,8 +178,9 @@ def renewal_reason(openssl: Openssl, node: Node, names: list[str], authority: st
         return f"it fails verification against the CA: {openssl.reason}"
     if openssl("x509", "-noout", "-checkend", str(days * SECONDS_PER_DAY), data=certificate) is None:
         return f"it expires in less than {days} days"
-    extension = openssl("x509", "-noout", "-ext", "subjectAltName", data=certificate) or ""
-    if names_in(extension) != {canonical(name) for name in names}:
+    # HAProxy may serve names of the public certificate from this one, so they are no reason to replace it.
+    has, wanted = openssl.names(certificate), {canonical(name) for name in names}
+    if not wanted <= has <= wanted | openssl.names(node.read(f"public/{CERTIFICATE}")):
         return "its names differ from pki_names"
     return ""
 
@@ -224,8 +231,11 @@ def requested(openssl: Openssl, node: Node) -> dict[str, object]:
         if not key:
             raise InputError(f"openssl cannot generate a private key: {openssl.reason}")
         node.write(file, key)  # under --check it is discarded, but its request is still signed
+    has = openssl.names(node.read(CERTIFICATE)) if reason else set()
+    kept = [name for name in parameters["kept_names"] if canonical(name) in has]
     return {
-        "csr": request(openssl, key, parameters["names"]) if reason else "",
+        "csr": request(openssl, key, [*parameters["names"], *kept]) if reason else "",
+        "kept_names": kept,
         "reason": reason,
         "current": not reason and not node.pending,
     }
@@ -269,9 +279,11 @@ def main() -> None:
             "group": {"type": "str", "required": True},
             "trusted": {"type": "str", "required": True},
             "names": {"type": "list", "elements": "str"},
+            "kept_names": {"type": "list", "elements": "str", "default": []},
             "authority": {"type": "str"},
             "replacing_ca": {"type": "bool", "default": False},
             "keep_valid": {"type": "bool", "default": False},
+            "keep_previous": {"type": "bool", "default": True},
             "renew_before_days": {"type": "int"},
             "certificate": {"type": "str"},
             "private_key": {"type": "str", "no_log": True},

@@ -28,6 +28,11 @@ argument_specs:
         elements: str
         default: []
         description: Additional names and addresses that clients use for the host, such as virtual IPs.
+      pki_public_names:
+        type: list
+        elements: str
+        default: []
+        description: Names that only a second certificate has, in the subdirectory C(public). The plays set it.
       pki_validity_days:
         type: int
         default: 820

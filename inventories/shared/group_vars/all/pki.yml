@@ -8,5 +8,11 @@ pki_group: bulkhead-pki
 # Ansible takes a variable from only one of a host's groups. Every load balancer can have any VIP. Clients
 # reach databases, brokers and caches through the internal one.
 __pki_tier_names: >-
-  {{ (cluster_vips | map(attribute='address') + own_public_addresses + all_public_names + internal_addresses)
+  {{ (cluster_vips | map(attribute='address') + own_public_addresses + public_names + internal_addresses)
      | unique if 'load_balancers' in group_names else internal_addresses }}
+
+# A load balancer has the domains of additional applications in a second certificate, because every service of the host
+# reloads for a new first one. Clients get it until ACME or `haproxy_certificates` has one for their name.
+additional_public_names: >-
+  {{ all_public_names | reject('in', public_names) | list
+     if 'load_balancers' in group_names and not pki_certificate | default('') else [] }}

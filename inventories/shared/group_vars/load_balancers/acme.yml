@@ -1,6 +1,7 @@
 ---
 # Variables of role acme. acme_enabled is not set here, because this file would override an environment's value.
 acme_environment: "{{ environment_name }}"
+acme_fallback_certificate: "{{ haproxy_fallback_certificate }}"
 acme_load_balancers: >-
   {{ [] if not acme_enabled | default(false)
      else groups[load_balancers_group] if cluster_vips else public_load_balancers | map(attribute='name') }}

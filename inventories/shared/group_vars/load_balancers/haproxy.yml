@@ -29,6 +29,7 @@ haproxy_valkey_servers: "{{ groups[caches_group] | default([]) | node_servers(ho
 haproxy_uploads_servers: "{{ uploads_hosts | node_servers(hostvars) }}"
 haproxy_uploads: "{{ (application | described).media | media_files if uploads_volume else {} }}"
 haproxy_pki_directory: "{{ pki_directory }}"
+haproxy_fallback_certificate: "{{ pki_directory }}{{ '/public' if additional_public_names else '' }}/node.crt"
 haproxy_stats_user: operator{{ login_suffix }}
 haproxy_stats_previous_logins: "{{ previous_passwords | previous_logins('haproxy_stats_password', 'operator') }}"
 
