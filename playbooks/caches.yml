@@ -3,6 +3,7 @@
 # handler), so the cache keeps its data.
 - name: Caches
   hosts: caches
+  vars: {recorded_applications: "{{ additional_caches }}"}
   roles:
     - role: pki
       tags: pki
@@ -12,7 +13,7 @@
     - name: Repeat this for the additional applications
       ansible.builtin.include_tasks: tasks/application.yml
       vars: {application_roles: [valkey]}
-      loop: "{{ additional_caches }}"
+      loop: "{{ recorded_applications | pending_applications }}"
       loop_control: {loop_var: application_scope}
   post_tasks:
     - name: Finish the play

@@ -2,7 +2,7 @@
 # Converges all monitoring. Exporters come first, so that Prometheus finds every target up.
 - name: Exporters
   hosts: all:!localhost
-  vars: {independent_hosts: true}
+  vars: {independent_hosts: true, recorded_applications: "{{ additional_applications }}"}
   gather_facts: false
   tasks:
     # Most hosts got theirs in an earlier play of site.yml.
@@ -28,7 +28,7 @@
       vars:
         application_roles: [exporters]
         application_tasks: "{{ 'facts.yml' if exporters_monitors else 'facts_absent.yml' }}"
-      loop: "{{ additional_applications }}"
+      loop: "{{ recorded_applications | pending_applications }}"
       loop_control: {loop_var: application_scope}
   post_tasks:
     - name: Finish the play

@@ -24,6 +24,21 @@ class Check(NamedTuple):
 
 
 END_OF_PLAY = Check("end of", "play")  # the evidence that a host has run all tasks and handlers
+_PART = "part for"  # the kind that starts the checks of an additional application
+
+
+def part(play: str, application: str) -> str:
+    """The name under which a play's tasks for an additional application are recorded and skipped."""
+    return f"{play} for {application}"
+
+
+def start_part(play: str, host: str, application: str) -> None:
+    """The play's checks on this host belong to the application's part, until `end_part`."""
+    add(play, host, [Check(_PART, application)])
+
+
+def end_part(play: str, host: str) -> None:
+    add(play, host, [END_OF_PLAY, Check(_PART, "")])
 
 
 def marks_flag(run: Path, host: str) -> Path:
@@ -54,12 +69,15 @@ def take(place: Path, host: str) -> dict[str, list[Check]]:
 
 
 def read(place: Path, host: str) -> dict[str, list[Check]]:
-    """Returns the host's checks by play. The last known value of a subject wins."""
+    """Returns the host's checks by play or part. The last known value of a subject wins."""
     file = _file(place, host)
     plays: dict[str, dict[tuple[str, str], Check]] = {}
+    current: dict[str, str] = {}  # by play: its part that has started
     for play, rows in map(json.loads, file.read_text().splitlines() if file.exists() else ()):
-        checks = plays.setdefault(play, {})
         for check in map(Check._make, rows):
-            if check.expected is not None or check[:2] not in checks:
+            checks = plays.setdefault(current.get(play, play), {})
+            if check.kind == _PART:
+                current[play] = part(play, check.subject) if check.subject else play
+            elif check.expected is not None or check[:2] not in checks:
                 checks[check[:2]] = check
     return {play: list(checks.values()) for play, checks in plays.items()}

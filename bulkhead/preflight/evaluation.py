@@ -13,6 +13,7 @@ from ansible.plugins.loader import filter_loader
 from ansible.template import Templar
 from ansible.vars.hostvars import HostVars
 
+from bulkhead.cluster import recording
 from bulkhead.config import applications
 from bulkhead.config.environment import Environment, HostVariables, LoadBalancer
 from bulkhead.config.places import FILES
@@ -27,7 +28,7 @@ from bulkhead.preflight.applications import entries
 from bulkhead.preflight.check import check
 from bulkhead.preflight.cluster import Cluster
 from bulkhead.preflight.obsolete import obsolete
-from bulkhead.preflight.plays import plays_of, read_yaml
+from bulkhead.preflight.plays import Play, plays_of, read_yaml
 from bulkhead.preflight.scopes import Scopes
 from bulkhead.preflight.typos import typos
 
@@ -113,21 +114,33 @@ class Evaluation:
         return [*obsolete(files), *(warning for own in clusters for warning in collation.warnings(own))]
 
     def inputs(self) -> dict[str, Any]:
-        """For each play, a digest of its inputs on each host (ADR 41)."""
-        cluster, evaluators, evaluator = self._cluster, self._evaluators, self._evaluators[0]
-        everyone = {host: evaluator.digest(host, play_inputs.OF_ALL_HOSTS) for host in evaluator.hosts}
+        """For each play and each of its parts, a digest of its inputs on each host (ADR 41)."""
+        cluster, first = self._cluster, self._evaluators[0]
+        everyone = {host: first.digest(host, play_inputs.OF_ALL_HOSTS) for host in first.hosts}
         common = digest(json.dumps([play_inputs.code_digest(), cluster.groups, everyone]))
-        inputs = {}
-        for play in (play for play in self._plays if play.pattern != "localhost"):
-            names = play_inputs.names_of(play)
-            scopes = evaluators if play_inputs.APPLICATION_TASKS in str(play.definition) else [evaluator]
+
+        def entry(play: Play, names: set[str], scopes: Sequence[_Evaluator]) -> dict[str, Any]:
             digests = {host: [own.digest(host, names) for own in scopes] for host in cluster.hosts_in(play)}
-            inputs[play.name] = {
+            return {
                 "independent": play_inputs.INDEPENDENT in play.variables,
                 "digests": {
                     host: digest(common + "".join(own)) if all(own) else "" for host, own in digests.items()
                 },
             }
+
+        inputs = {}
+        for play in (play for play in self._plays if play.pattern != "localhost"):
+            variable = play_inputs.recorded_variable(play)
+            has_all = not variable and play_inputs.APPLICATION_TASKS in str(play.definition)
+            inputs[play.name] = entry(
+                play, play_inputs.names_of(play), self._evaluators if has_all else [first]
+            )
+            if variable and (hosts := cluster.hosts_in(play)):
+                names = play_inputs.part_names_of(play)
+                for own in self._evaluators:
+                    if own.application in first.hosts[hosts[0]][variable]:
+                        part = recording.part(play.name, own.application)
+                        inputs[part] = entry(play, names, [own]) | {"part_of": play.name}
         return inputs
 
 

@@ -3,7 +3,7 @@
 import functools
 import hashlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
@@ -16,8 +16,12 @@ from bulkhead.preflight.plays import USE_ROLE, Play, read_yaml
 
 # A play with this variable may run on some of its hosts only. Others run on all hosts, or on none.
 INDEPENDENT = "independent_hosts"
-# A play that includes this has the inputs of every application.
 APPLICATION_TASKS = "tasks/application.yml"
+# With this variable, a play has a record for each application that it lists. Any other play that includes
+# APPLICATION_TASKS has the inputs of every application.
+RECORDED = "recorded_applications"
+# Role exporters includes it for the first application only. Its users change with each application.
+FIRST_ONLY_ROLES = ("etcd",)
 # Inputs of every play, with the values of all hosts.
 OF_ALL_HOSTS = (
     "node_address",
@@ -28,6 +32,7 @@ OF_ALL_HOSTS = (
 # Filters that read other variables than their arguments, and that roles use.
 READ_BY_FILTERS = {
     "described": (),
+    "pending_applications": (),
     "tier_hosts": (),
     "firewall_rules": (
         *firewall.Settings.model_fields,
@@ -81,7 +86,23 @@ def _file_digest(name: str) -> str:
 
 def names_of(play: Play) -> set[str]:
     """Every name in the expressions of the play and of its roles. Not all of them are variables."""
-    names, pending, seen = set(_names(play.definition)), [use.partition(":")[0] for use in play.roles], set()
+    return _with_roles(set(_names(play.definition)), [use.partition(":")[0] for use in play.roles])
+
+
+def part_names_of(play: Play) -> set[str]:
+    """The same for the play's tasks for one additional application."""
+    (task,) = (task for task in play.definition["tasks"] if APPLICATION_TASKS in str(task))
+    own = [task["vars"], read_yaml(FILES / "playbooks" / APPLICATION_TASKS)]
+    return _with_roles(set(_names(own)), list(task["vars"]["application_roles"]), FIRST_ONLY_ROLES)
+
+
+def recorded_variable(play: Play) -> str:
+    """The inventory's variable that lists the applications with a record of their own, or nothing."""
+    return "".join(_names(play.definition.get("vars", {}).get(RECORDED)))
+
+
+def _with_roles(names: set[str], pending: list[str], without: Iterable[str] = ()) -> set[str]:
+    seen = set(without)
     while pending:
         if (role := pending.pop()) not in seen:
             seen.add(role)

@@ -1,15 +1,16 @@
 ---
 # Applies `application_roles` with the variables of the additional application `application_scope` (ADR 47).
 
-- name: Reserve the applications' names, if role base has not run
-  ansible.builtin.include_role:
-    name: base
-    tasks_from: applications.yml
-  when: __base_application is not defined
+- name: Reserve the applications' names
+  ansible.builtin.import_tasks: reserve.yml
 
 # A handler runs with the variables of the role that was included last.
 - name: Apply the changes of the previous application
   ansible.builtin.meta: flush_handlers
+
+- name: Start the record of {{ application_scope }}
+  bulkhead_checkpoint: {start_of_part: "{{ application_scope }}"}
+  when: recorded_applications is defined
 
 - name: Converge {{ application_scope }}
   vars:
@@ -55,3 +56,7 @@
 
 - name: Apply the changes of {{ application_scope }}
   ansible.builtin.meta: flush_handlers
+
+- name: Finish the record of {{ application_scope }}
+  bulkhead_checkpoint: {end_of_part: true}
+  when: recorded_applications is defined

@@ -3,7 +3,11 @@
 In a play that ends with this task, `bulkhead_files` marks each path on the host before it changes it. Until
 a checkpoint removes the mark, every later run reports the path as changed and notifies its handlers again.
 
-    end_of_play  true: this is the last of the play's `post_tasks`. Otherwise place it after `flush_handlers`
+Place it after `flush_handlers`, or last in the play's `post_tasks`.
+
+    end_of_play    true: this is the play's last task
+    start_of_part  the additional application whose tasks follow; they get a record of their own (ADR 41)
+    end_of_part    true: those tasks and their handlers have run
 """
 
 import shlex
@@ -21,7 +25,7 @@ from bulkhead.node.probes.converged import UNAPPLIED
 class ActionModule(ActionBase):
     _requires_connection = True
     _supports_check_mode = True
-    _VALID_ARGS = frozenset(("end_of_play",))
+    _VALID_ARGS = frozenset(("end_of_play", "start_of_part", "end_of_part"))
 
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         result: dict[str, Any] = super().run(tmp, task_vars)
@@ -36,4 +40,8 @@ class ActionModule(ActionBase):
             flag.unlink()
         if self._task.args.get("end_of_play"):
             recording.add(task_vars["ansible_play_name"], host, [recording.END_OF_PLAY])
+        if application := self._task.args.get("start_of_part"):
+            recording.start_part(task_vars["ansible_play_name"], host, str(application))
+        if self._task.args.get("end_of_part"):
+            recording.end_part(task_vars["ansible_play_name"], host)
         return {**result, "changed": False}

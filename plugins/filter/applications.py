@@ -5,6 +5,7 @@ from typing import Any
 
 from jinja2 import pass_context
 
+from bulkhead.cluster import recording
 from bulkhead.config import applications
 from bulkhead.config.description.defaults import completed
 from bulkhead.config.footprint import Footprint
@@ -16,6 +17,16 @@ from bulkhead.config.tiers import application_units
 def in_scope(context: Any, variable: str) -> Any:
     """The variable's value for the application that `application_scope` names."""
     return applications.OVERLAY[variable](applications.Entry(context[applications.SCOPE], context))
+
+
+@pass_context
+def pending_applications(context: Any, names: Any) -> list[str]:
+    """Those whose part of the play `bulkhead converge` has not verified on this host (ADR 41)."""
+    if context.get("__pki_renewed") and "release" in context["application_roles"]:
+        return list(names)  # playbooks/tasks/application.yml passes the renewal on
+    skipped = context.get("converge_skipped") or {}
+    play, host = context["ansible_play_name"], context["inventory_hostname"]
+    return [name for name in names if host not in skipped.get(recording.part(play, name), ())]
 
 
 def footprint(application: Any, name: str) -> Any:
@@ -37,6 +48,7 @@ class FilterModule:
     def filters(self) -> dict[str, Callable[..., Any]]:
         functions = (
             in_scope,
+            pending_applications,
             footprint,
             with_additional,
             application_names,

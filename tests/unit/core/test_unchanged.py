@@ -16,7 +16,7 @@ from bulkhead.config.places import FILES
 from bulkhead.errors import HostError
 from bulkhead.operations.commands.converge.unchanged import Records, describe
 from bulkhead.preflight import play_inputs
-from bulkhead.preflight.plays import plays_of
+from bulkhead.preflight.plays import plays_of, read_yaml
 
 PLAYS = {play.name: play for play in plays_of(FILES / "playbooks/site.yml", FILES)}
 HOSTS = ("one", "two")
@@ -186,6 +186,42 @@ def test_roles_look_up_only_their_own_files():
         *FILES.glob("templates/*/*"),
     ):
         assert not re.search(r"\b(lookup|query|q)\(", own.sub("", file.read_text())), file
+
+
+@pytest.mark.parametrize(("play", "hosts"), [("Base", ["one"]), ("Databases", ["one", "two"])])
+def test_each_application_has_a_record_of_its_own(cluster, tmp_path, play, hosts):
+    def records(own, *applications):
+        entry = {"independent": play == "Base", "digests": dict.fromkeys(HOSTS, "same")}
+        parts = {recording.part(play, name): entry | {"part_of": play} for name in applications}
+        inputs = {play: entry | {"digests": dict.fromkeys(HOSTS, own)}, **parts}
+        (tmp_path / recording.INPUTS).write_text(json.dumps(inputs))
+        return Records(cluster.inventory, cluster, tmp_path, {})
+
+    blog, wiki = recording.part(play, "blog"), recording.part(play, "wiki")
+    (file := tmp_path / "blog.conf").touch()
+    first = records("first", "blog")
+    for host in HOSTS:
+        recording.start_part(play, host, "blog")
+        recording.add(play, host, [Check("path", str(file), "present")] if host == "one" else [])
+        assert blog in str(first.unfinished(first.everything()))
+        recording.end_part(play, host)
+        recording.add(play, host, [END_OF_PLAY])
+    assert first.unfinished(first.everything()) == []
+    (tmp_path / recording.FINISHED).write_text("[]")
+    assert first.save(first.everything()) == {}
+    assert first.pending() == {}
+    assert list(records("second", "blog", "wiki").pending()) == [play, wiki]
+
+    file.unlink()
+    pending = records("first", "blog").pending()
+    assert {name: list(own) for name, own in pending.items()} == {play: hosts, blog: hosts}
+    assert [line.split(" (")[0].strip() for line in describe(pending)] == [blog]
+
+
+def test_additional_applications_do_not_reach_the_etcd_role():
+    metrics = read_yaml(FILES / "inventories/shared/group_vars/all/metrics.yml")
+    assert "operations" not in metrics["__metrics_of_application"]  # the condition of its only include
+    assert "etcd_users" not in play_inputs.part_names_of(PLAYS["Exporters"])
 
 
 def test_damaged_record_runs_every_play(cluster, tmp_path):

@@ -36,6 +36,7 @@ class Records:
     def _read_inputs(self) -> None:
         plays = json.loads((self._directory / recording.INPUTS).read_text())
         self._independent = {name for name, play in plays.items() if play["independent"]}
+        self._parts = {name: play["part_of"] for name, play in plays.items() if "part_of" in play}
         self._inputs: dict[str, dict[str, str]] = {
             name: {host: own and digest(own + self._extra) for host, own in play["digests"].items()}
             for name, play in plays.items()
@@ -70,7 +71,10 @@ class Records:
                 pending[play] = (
                     differing if play in self._independent else dict.fromkeys(hosts, "") | differing
                 )
-        return pending
+        for part in self._parts.keys() & pending.keys():  # it runs inside its play
+            play = self._parts[part]
+            pending[play] = dict.fromkeys(pending[part], "") | pending.get(play, {})
+        return {play: pending[play] for play in self._inputs if play in pending}
 
     def forget(self, pending: Pending) -> None:
         """Removes the records of plays that are about to run, on the hosts that respond."""
@@ -112,7 +116,7 @@ class Records:
         return {host: result for host, result in results.items() if isinstance(result, Error)}
 
     def _record(self, play: str, host: Host, checks: list[recording.Check]) -> dict[str, Any] | None:
-        inputs = self._inputs[play].get(host.name)
+        inputs = self._inputs.get(play, {}).get(host.name)
         if not inputs or recording.END_OF_PLAY not in checks:
             return None
         # Checks that never pass come first, so that no other is evaluated in vain.
@@ -132,7 +136,8 @@ def describe(pending: Pending) -> list[str]:
     """One line for each play: its hosts, and the first reason."""
     lines = []
     for play, reasons in pending.items():
-        hosts = [host for host, reason in reasons.items() if reason]
+        if not (hosts := [host for host, reason in reasons.items() if reason]):
+            continue  # only one of its parts has work
         # bulkhead_check starts its commands with a comment that names the role.
         reason = re.sub(r"(?s)^[a-z ]+ of # (.*?)\n.*", r"live state of \1", reasons[hosts[0]])
         reason = " ".join(reason.split())
