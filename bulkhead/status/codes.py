@@ -103,6 +103,7 @@ class Code(Enum):
     server_not_configured = WARNING, APP, "A server is missing from the load balancers' configuration"
     server_state_mismatch = WARNING, APP, "The load balancers disagree about a server"
     release_missing = CRITICAL, APP, "No release is deployed"
+    first_deploy_pending = NOTICE, APP, "An additional application has not been deployed yet"
     release_mismatch = WARNING, APP, "Application servers run different releases"
 
     database_login_refused = CRITICAL, DB, "PostgreSQL refuses the application's login"

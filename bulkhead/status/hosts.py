@@ -80,7 +80,10 @@ def releases(audit: Audit) -> tuple[Releases, ...]:
                 audit.report(Code.pool_release_outdated, node.host, message, hint)
         rows.append(Releases(node.host, release_state.current, release_state.running, not behind))
     current = {row.current for row in rows if row.host not in audit.behind}
-    if current == {None}:
+    if awaits_first_deploy(audit):
+        message = f"{audit.application} has not been deployed yet"
+        audit.report(Code.first_deploy_pending, audit.application, message, audit.command_line("deploy"))
+    elif current == {None}:
         audit.report(
             Code.release_missing, audit.environment, "no release is deployed", audit.command_line("deploy")
         )
@@ -96,6 +99,14 @@ def releases(audit: Audit) -> tuple[Releases, ...]:
             hint = audit.command_line("deploy", str(live.pop()), *skip)
         audit.report(Code.release_mismatch, audit.environment, f"hosts run different releases: {hosts}", hint)
     return tuple(rows)
+
+
+def awaits_first_deploy(audit: Audit) -> bool:
+    """Whether this is an additional application that has never had a release."""
+    servers, ledger = audit.reached("app_servers"), operations.known(audit)
+    has_served = bool(ledger and ledger.left and (ledger.left.served or any(ledger.left.before.values())))
+    is_empty = all(node.release and not (node.release.current or node.release.behind) for node in servers)
+    return not audit.inventory.footprint.is_first and bool(servers) and is_empty and not has_served
 
 
 def _http_pools(audit: Audit) -> list[str]:

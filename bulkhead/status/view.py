@@ -28,6 +28,8 @@ APPLICATION_CODES = re.compile(
     r"|(database|broker|uploads)_login_refused|.*endpoint_failing|(converge|settings)_pending|maintenance_mode"
     r"|database_(session_blocking|cleanup_pending)"
 )
+# Without a release, every request fails.
+_OF_REQUESTS = re.compile(r"(pool|path)_.*|.*endpoint_failing")
 
 
 def view(inventory: Inventory, facts: Facts) -> View:
@@ -74,6 +76,8 @@ def _view(inventory: Inventory, facts: Facts) -> View:
     }
     for tier in CATALOG:
         sections |= tier.check(audit)
+    if hosts.awaits_first_deploy(audit):
+        audit.findings = [finding for finding in audit.findings if not _OF_REQUESTS.fullmatch(finding.code)]
     return View(
         environment=inventory.environment_name,
         sources=inventory.sources,

@@ -32,6 +32,8 @@ from bulkhead.operations.tiers.catalog import services_of
 from bulkhead.preflight.applications import name_problem
 from bulkhead.projects.applications.yaml_file import YamlFile
 from bulkhead.status.facts import gather
+from bulkhead.status.host_facts import Release
+from bulkhead.status.outside import AddressCheck
 from bulkhead.status.view import view
 from bulkhead.terminal import screen
 
@@ -63,7 +65,8 @@ def cluster(blog=BLOG, **variables):
 
 def test_ansible_overlays_the_same_variables():
     tasks = yaml.safe_load((FILES / "playbooks/tasks/application.yml").read_text())
-    assert tasks[2]["vars"] == {name: f"{{{{ '{name}' | in_scope }}}}" for name in applications.OVERLAY}
+    (block,) = (task for task in tasks if "block" in task)
+    assert block["vars"] == {name: f"{{{{ '{name}' | in_scope }}}}" for name in applications.OVERLAY}
 
 
 def test_additional_application_inherits_no_secret():
@@ -85,12 +88,12 @@ def test_rotation_replaces_its_password_and_keeps_its_secrets():
 @pytest.mark.parametrize(
     ("blog", "limits"),
     [
-        (BLOG, [1024, 1024]),
-        (BLOG | {"application": DESCRIPTION | {"pools": {"web": {"memory_megabytes": 512}}}}, [1536, 512]),
+        (BLOG, [2048, 1664]),
+        (BLOG | {"application": DESCRIPTION | {"pools": {"web": {"memory_megabytes": 512}}}}, [2048, 512]),
         (BLOG | {"removed": True}, [2048]),
     ],
 )
-def test_applications_divide_the_memory(blog, limits):
+def test_additional_application_gets_the_memory_that_the_first_does_not_need(blog, limits):
     assert [
         own.application["pools"]["web"]["memory_megabytes"] for own in cluster(blog).per_application
     ] == limits
@@ -173,6 +176,24 @@ def test_status_reports_hosts_once_and_pools_by_application():
     assert [subject for code, subject in findings if code == "pool_down"] == ["blog.web"]
     assert list(report.data()["applications"]) == ["shop", "blog"]
     assert "applications" not in view(inventory(), shared).data()
+
+
+def test_application_is_no_problem_until_its_first_deploy():
+    deployed = facts()
+    empty = replace(
+        deployed,
+        nodes={
+            name: replace(node, release=node.release and Release(None, None, {}))
+            for name, node in deployed.nodes.items()
+        },
+        responses=dict.fromkeys(deployed.responses, AddressCheck(503, 1)),
+    )
+    report = view(cluster(), replace(deployed, additional={"blog": empty}))
+    assert not [finding for finding in report.applications["blog"].findings if finding.outage]
+    hints = {notice.code: notice.hint for notice in report.notices}
+    assert hints["first_deploy_pending"] == "bulkhead deploy --app blog"
+    first = view(cluster(), replace(empty, additional={"blog": deployed}))
+    assert {"release_missing", "endpoint_failing"} <= {finding.code for finding in first.findings}
 
 
 def test_status_asks_each_host_once_for_all_applications(monkeypatch):
