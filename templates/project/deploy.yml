@@ -41,6 +41,7 @@ jobs:
           "$RUNNER_TEMP/bulkhead/bin/pip" install --quiet --no-compile "${BULKHEAD_PACKAGE:?}"
       - name: Deploy
         env:
+          APPLICATION: NAME  # this repository's application
           SSH_KEY: ${{ secrets.SSH_KEY }}
         run: |
           cd cluster
@@ -50,4 +51,5 @@ jobs:
           printf '%s\n' "${SSH_KEY:?}" | tr -d '\r' | ssh-add -q -
           unset SSH_KEY
           export BULKHEAD_ROLE=deployer
-          "$RUNNER_TEMP/bulkhead/bin/bulkhead" --env production deploy --yes --wait 3600 --source ../application
+          "$RUNNER_TEMP/bulkhead/bin/bulkhead" --env production deploy --app "$APPLICATION" --yes --wait 3600 \
+            --source ../application

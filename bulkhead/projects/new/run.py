@@ -1,5 +1,6 @@
 """Validates the options, inspects the application and the hosts, and only then writes the project."""
 
+import json
 import os
 import shlex
 import shutil
@@ -57,7 +58,8 @@ def operate(request: Request) -> None:
     application = yaml.safe_load(files[inspection.FILE])["application"]
     environment = design.environment(NAME, application, directory_uses(files[inspection.FILE]))
     files[project_file.NAME] = f'{project.PROJECT_FILE}environment = "{NAME}"\n'
-    files[WORKFLOW] = (places.FILES / "templates/project/deploy.yml").read_text()
+    workflow = (places.FILES / "templates/project/deploy.yml").read_text()
+    files[WORKFLOW] = workflow.replace("APPLICATION: NAME", f"APPLICATION: {json.dumps(application['name'])}")
     files["ci/patch.yml"] = (places.FILES / "templates/project/patch.yml").read_text()
     with project.created(root, files):
         os.environ["BULKHEAD_PROJECT"] = str(root.resolve())

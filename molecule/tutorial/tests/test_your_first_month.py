@@ -231,7 +231,14 @@ def test_ci_deploys_in_maintenance_mode_and_an_operator_rolls_back(operator, tmp
     workflow = yaml.safe_load((operator.project / "ci/deploy.yml").read_text())
     for step in workflow["jobs"]["deploy"]["steps"]:
         if "run" in step:
-            assert as_ci(step["run"], **runner, **{name: values[name] for name in step["env"]}) == 0
+            assert (
+                as_ci(
+                    step["run"],
+                    **runner,
+                    **{name: values.get(name, text) for name, text in step["env"].items()},
+                )
+                == 0
+            )
     assert live_release() != before
     store = shutil.move(operator.project / ".releases", tmp_path)
     operator.run("bulkhead rollback")
