@@ -29,6 +29,10 @@ def _domain(cluster: Cluster, previews: Previews) -> Iterator[Mistake]:
             if f".{name}".endswith(f".{previews.domain}"):
                 message = f"covers the public name {name}, whose requests would go to previews"
                 yield "domain", message, f"Use a domain of its own, such as previews.{previews.domain}."
+    uses_acme = cluster.variable("acme_enabled") and cluster.variable("acme_names") is None
+    if uses_acme and not cluster.variable("acme_dns_provider"):
+        hint = "Set acme_dns_provider (docs/certificates.md), or list only the site's names in acme_names."
+        yield "domain", f"a certificate for *.{previews.domain} needs DNS-01", hint
 
 
 def _host(cluster: Cluster, previews: Previews) -> Iterator[Mistake]:

@@ -33,6 +33,7 @@ haproxy_previews: >-
       'address': ([previews_host] | node_servers(hostvars))[0].address}
      if previews_host in groups[app_servers_group] else {} }}
 haproxy_pki_directory: "{{ pki_directory }}"
+haproxy_fallback_certificate: "{{ pki_directory }}{{ '/public' if additional_public_names else '' }}/node.crt"
 haproxy_stats_user: operator{{ login_suffix }}
 haproxy_stats_previous_logins: "{{ previous_passwords | previous_logins('haproxy_stats_password', 'operator') }}"
 
