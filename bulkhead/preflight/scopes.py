@@ -22,6 +22,7 @@ _FIRST = ""  # the scope of the first application
 _IMPLICIT_READERS = frozenset(
     {"lookup", "query", "q", "vars"}
     | {"exporter_ports", "firewall_rules", "in_scope", "memory_limits", "memory_share", "scrape_jobs"}
+    | {"pending_applications"}
 )
 
 
