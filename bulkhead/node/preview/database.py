@@ -44,6 +44,9 @@ def start(slot: Slot) -> None:
         "max_wal_size": "96MB",
         "synchronous_commit": "off",
         "log_checkpoints": "off",
+        # No statements or rows, as in production.
+        "log_error_verbosity": "terse",
+        "log_min_error_statement": "panic",
         "shared_preload_libraries": settings()["database"]["libraries"],
     }
     arguments = (f"--{name}={value}" for name, value in options.items())

@@ -28,7 +28,8 @@ def mount(slot: Slot) -> None:
     if not slot.image.exists():
         _create_image(slot)
     slot.root.mkdir(parents=True, exist_ok=True)
-    require("mount", "--options=loop,nosuid,nodev,noatime,noinit_itable", slot.image, slot.root)
+    # With a record of the loop device, `umount` would try to detach it after the kernel has.
+    require("mount", "--no-mtab", "--options=loop,nosuid,nodev,noatime,noinit_itable", slot.image, slot.root)
     shutil.chown(slot.root, "root", slot.user)
     slot.root.chmod(0o750)
     for directory in (slot.releases, slot.own / "etc", slot.own / "run"):
@@ -48,7 +49,8 @@ def _create_image(slot: Slot) -> None:
     partial = slot.image.with_suffix(".partial")
     partial.touch(0o600)
     require("fallocate", f"--length={megabytes}M", partial)
-    require("mkfs.ext4", "-q", "-F", "-E", "nodiscard,lazy_journal_init=1", partial)
+    # An inode for each block, because releases consist of small files.
+    require("mkfs.ext4", "-q", "-F", "-i", 4096, "-E", "nodiscard,lazy_journal_init=1", partial)
     partial.rename(slot.image)
 
 

@@ -30,6 +30,8 @@ def receive(branch: str, release: str) -> None:
         disk.mount(slot)
         units.stop(slot, "step")  # of a command that was killed
         _step(slot, "receive", release, stdin=None)
+        preview.expires = max(preview.expires, time.time() + slots.CLAIM_SECONDS)  # for `up`
+        slot.save(preview)
 
 
 def up(branch: str, release: str, commit: str, *, is_fresh: bool, is_empty: bool) -> None:
@@ -106,7 +108,7 @@ def _update(slot: Slot, preview: Preview, release: str) -> None:
         units.stop(slot, "web")
         _start(slot, preview, preview.release)
         _prune(slot, preview)
-        raise Refusal(f"{refusal}\nThe preview runs its previous release again.") from None
+        raise Refusal(f"{refusal}\n  The preview runs its previous release again.") from None
 
 
 def _changed_migration(slot: Slot, old: str, new: str) -> str:
@@ -131,8 +133,9 @@ def _migrate(slot: Slot, preview: Preview, release: str) -> None:
 
 def _serve(slot: Slot, preview: Preview, release: str) -> None:
     _say(f"start {release}")
+    started = time.time()
     _start(slot, preview, release)
-    units.wait_ready(slot, preview)
+    units.wait_ready(slot, preview, started)
 
 
 def _start(slot: Slot, preview: Preview, release: str) -> None:
@@ -166,11 +169,11 @@ def _deleted_on_failure(slot: Slot, preview: Preview) -> Iterator[None]:
         yield
     except Exception as error:
         lines = [str(error)]
-        if slot.own.exists() and disk.is_full(slot):
-            lines.append("Its disk is full. An admin can raise previews.disk_megabytes.")
+        if "No space left" in lines[0] or (slot.own.exists() and disk.is_full(slot)):
+            lines.append("  Its disk is full. An admin can raise previews.disk_megabytes.")
         if not preview.release:
             delete(slot, preview)
-            lines.append("The preview was deleted, with its data.")
+            lines.append("  The preview was deleted, with its data.")
         raise Refusal("\n".join(lines)) from None
 
 

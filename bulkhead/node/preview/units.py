@@ -20,6 +20,7 @@ from bulkhead.node.waiting import attempts
 FRONT_USER = "bulkhead-preview-front"
 SOCKETS = Path("/run/bulkhead-preview-sockets")  # a directory for each name that the front end serves
 CONFIGURATION = "/etc/bulkhead/previews"
+SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 START_SECONDS = 120
 RESTARTS = ("Restart=always", "RestartSec=1", "RestartSteps=6", "RestartMaxDelaySec=300")
 
@@ -62,8 +63,10 @@ def start(slot: Slot, kind: str, command: Sequence[object], *properties: str) ->
     """Does nothing if it runs."""
     if is_loaded(slot, kind):
         return
-    if capture(command_line(slot, kind, command, *RESTARTS, *properties)).returncode:
-        raise Refusal(f"its {kind} did not start\n{journal.last_output(name(slot, kind))}")
+    result = capture(command_line(slot, kind, command, *RESTARTS, *properties))
+    if result.returncode:
+        # Not with its log: that of the database may quote rows of an earlier copy.
+        raise Refusal(f"{name(slot, kind)} did not start: {result.stderr.strip()}")
 
 
 def stop(slot: Slot, *kinds: str) -> None:
@@ -107,8 +110,13 @@ def unpublish(preview: Preview) -> None:
 def start_web(slot: Slot, preview: Preview, release: str) -> None:
     """Starts Gunicorn, and nginx for its files and slow clients."""
     web, tree = settings()["web"], Path("/srv", settings()["application"], "releases", release)
-    # systemd-run would look for the program in the host's /srv.
-    gunicorn = ["env", tree / "venv/bin/gunicorn", f"--config={CONFIGURATION}/gunicorn.py"]
+    # Through `env`, because systemd-run would look for the program in the host's /srv.
+    gunicorn = [
+        "env",
+        f"PATH={tree}/venv/bin:{SYSTEM_PATH}",
+        "gunicorn",
+        f"--config={CONFIGURATION}/gunicorn.py",
+    ]
     start(
         slot,
         "web",
@@ -116,7 +124,6 @@ def start_web(slot: Slot, preview: Preview, release: str) -> None:
         f"User={slot.user}",
         f"WorkingDirectory={tree}/app",
         f"EnvironmentFile={slot.own}/etc/environment",
-        f"ExecSearchPath={tree}/venv/bin:/usr/local/bin:/usr/bin:/bin",
         f"Environment=RELEASE_ID={release} PYTHONUNBUFFERED=1",
         "KillMode=mixed",
     )
@@ -127,13 +134,17 @@ def start_web(slot: Slot, preview: Preview, release: str) -> None:
         "files",
         ["nginx", "-e", "stderr", "-c", f"{CONFIGURATION}/slot-{slot.number}.conf"],
         f"User={slot.user}",
+        # With the same group, the application could write to /run through this process's entry in /proc.
+        "Group=nogroup",
+        f"SupplementaryGroups={slot.user}",
         f"BindPaths={socket.parent}:{INSIDE}/socket",
         f"ReadWritePaths={INSIDE}/socket",
         f"ExecStartPre=rm -f {INSIDE}/socket/{socket.name}",  # nginx leaves it when it is killed
     )
 
 
-def wait_ready(slot: Slot, preview: Preview) -> None:
+def wait_ready(slot: Slot, preview: Preview, started: float) -> None:
+    """The unit's log before `started` may be another preview's."""
     unit, socket = name(slot, "web"), SOCKETS / preview.name / "http.sock"
     role = {"ready_path": settings()["web"]["ready_path"], "check_host": preview.host_name}
     exception, reason = journal.RepeatedException(unit), ""
@@ -146,4 +157,5 @@ def wait_ready(slot: Slot, preview: Preview) -> None:
             break
         if disk.is_full(slot) or (" returned 500" in reason and exception.is_certain()):
             break
-    raise Refusal(f"the release does not serve: {reason}\n{journal.last_output(unit)}")
+    log = journal.last_output(unit, f"--since=@{started:.3f}")
+    raise Refusal(f"the release does not serve: {reason.partition(': <')[0]}\n{log}")  # without a page's HTML

@@ -29,6 +29,7 @@ SECRETS = (
     "etc/bulkhead/monitoring/prometheus-alertmanager/alertmanager.yml",
     *("etc/haproxy/users.cfg", "etc/haproxy/certificates", "etc/keepalived/floating-ip*"),
     *("etc/bulkhead/etcd-leader.json", "etc/bulkhead/entry.json"),
+    *("etc/bulkhead/previews.json", "etc/bulkhead/previews/login"),
     *("etc/patroni/config.yml", "etc/patroni/after-restore", "var/lib/postgresql/.pgpass*"),
     *("etc/pgbackrest/pgbackrest.conf", "etc/restic-rest-server/volumes.htpasswd"),
     *("etc/rabbitmq/founding.json", "var/lib/rabbitmq/.erlang.cookie*"),
@@ -43,6 +44,7 @@ DATA = (
         "var/lib/garage/data/*",
         "var/lib/bulkhead-uploads*/*",
         "var/lib/bulkhead/import*",
+        "var/lib/bulkhead-previews/*",
     ),
 )
 
@@ -59,5 +61,6 @@ def _matches(root: Path, patterns: Iterable[str]) -> list[Path]:
 
 
 def main(_request: object) -> None:
+    capture(["sh", "-c", "/usr/local/lib/bulkhead/preview clear"])  # if it has any: their disks are mounted
     erase(Path("/"), sys.argv[1:])
     capture(["sh", "-c", "sync; fstrim --all"])  # where the disk can discard the freed blocks

@@ -19,8 +19,11 @@ _OUTAGE = re.compile(
 )
 
 
-def last_output(unit: str) -> str:
-    log = capture(["journalctl", "--unit", unit, "--lines=300", "--no-pager", "--output=cat"]).stdout
+def last_output(unit: str, *options: str) -> str:
+    """`options` are for journalctl."""
+    log = capture(
+        ["journalctl", "--unit", unit, "--lines=300", "--no-pager", "--output=cat", *options]
+    ).stdout
     lines = without_repeats(without_frames(log.splitlines()))[-40:]
     text = "\n".join(f"    {line}" for line in lines)
     cause = find_cause(log)

@@ -149,7 +149,7 @@ class Deploy:
             if not self.request["accept_loss"]:  # the site has been writing since
                 self.require_consent(check(connection, analysis.conversions)[0])
         self.restore_point = query(connection, NOW)[0][0]
-        if plan.way != READY:
+        if plan.way != READY and "BULKHEAD_PREVIEW" not in os.environ:  # which has no backups
             print(f"Restore point: {self.restore_point}", flush=True)
         if analysis.running or analysis.record.changes:
             self.timings = Timings(connection, self.files.timings)

@@ -187,7 +187,7 @@ class TestBesideProduction:
         variables = cluster().variables
         secrets = [value for name, value in variables.items() if name.endswith("_password")]
         for secret in (*secrets, *variables["application_secrets"].values()):
-            assert secret not in str(seen["environment"])
+            assert str(secret) not in str(seen["environment"])
         fetch("probe", "/jobs/5", "POST")
         assert fetch("probe", "/rows") == [7, -5]
         assert -5 not in production(site, "GET", "/rows")

@@ -1,18 +1,18 @@
 """The host of the previews, through its fixed commands (bulkhead/node/preview)."""
 
 import json
-import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from bulkhead.cluster.connections import Connections
+from bulkhead.cluster.connections import Connections, Result
 from bulkhead.cluster.lock import Actions
 from bulkhead.cluster.programs import Program
 from bulkhead.config.inventory import Inventory, store_of
-from bulkhead.errors import CommandError, HostError, RefusedError, SettingsError, UnreachableError
+from bulkhead.errors import CommandError, RefusedError, SettingsError, UnreachableError
 from bulkhead.node.launch import NOT_FOUND
 from bulkhead.operations.releases.build.run import find_or_build
+from bulkhead.operations.releases.failure import failure
 from bulkhead.operations.releases.manifest import Release, Say
 from bulkhead.operations.releases.store import local
 from bulkhead.operations.releases.store.staging import stage
@@ -22,7 +22,6 @@ PROGRAM, BUILD = Program("preview"), Program("build-preview")
 UP_SECONDS = 4 * 3600
 KEPT_RELEASES = 5
 STEP = "step: "
-OWN_MESSAGE = re.compile(r"^preview: ", re.MULTILINE)
 
 Listed = dict[str, Any]  # a preview, as `preview list` describes it
 
@@ -83,7 +82,12 @@ class PreviewHost:
                 self.host, command, receive, input="", seconds=UP_SECONDS, shown="preview up"
             )
         except CommandError as error:
-            raise self._failure(f"the preview of {branch} failed", error.output) from None
+            raise failure(
+                self.host,
+                f"the preview of {branch} failed",
+                Result("", error.output, error.code),
+                action="preview",
+            ) from None
 
     def down(self, branch: str) -> None:
         self._call("down", branch, seconds=UP_SECONDS)  # it waits for a running update
@@ -93,9 +97,5 @@ class PreviewHost:
         if result.code == NOT_FOUND:
             raise RefusedError(f"{self.host.name} has no slots for previews.", hint="Run: bulkhead converge")
         if result.code:
-            raise self._failure(f"`preview {arguments[0]}` failed", result.stderr)
+            raise failure(self.host, f"`preview {arguments[0]}` failed", result, action="preview")
         return result.stdout
-
-    def _failure(self, summary: str, output: str) -> HostError:
-        lines = OWN_MESSAGE.sub("", output).strip().splitlines()
-        return HostError(self.host.name, "\n  ".join([f"{summary}:", *lines[-60:]]))

@@ -9,6 +9,8 @@ from bulkhead.operations.commands.previews.host import Listed
 from bulkhead.status.units import duration
 from bulkhead.terminal.text import columns
 
+DAY_SECONDS = 86400
+
 
 def table(slots: int, previews: Sequence[Listed]) -> list[str]:
     if not previews:
@@ -21,14 +23,16 @@ def table(slots: int, previews: Sequence[Listed]) -> list[str]:
 
 
 def _row(preview: Listed) -> tuple[str, ...]:
-    data = "" if not preview["release"] else "own" if preview["rehearsal"] is None else "production's"
+    data = "" if not preview["release"] else "own" if preview["rehearsal"] is None else "scrubbed copy"
     commit = preview["commit"][:8] + "-dirty" * preview["commit"].endswith("-dirty")
     return preview["branch"], preview["state"], commit, data, remaining(preview), preview["url"]
 
 
 def remaining(preview: Listed) -> str:
-    """Rounded up to a minute, so that a new preview has all of its days."""
-    return duration(max(0, int(preview["expires"] - time.time()) + 60))
+    seconds = max(0, int(preview["expires"] - time.time()))
+    return duration(
+        seconds + DAY_SECONDS // 2 if seconds > 2 * DAY_SECONDS else seconds
+    )  # to the nearest day
 
 
 def rehearsal(report: Mapping[str, Sequence[Any]]) -> Iterator[str]:
