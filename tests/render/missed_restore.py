@@ -214,8 +214,8 @@ def partitioned_with_standby() -> Iterator[tuple[str, object]]:
 
 
 def replaced_database() -> Iterator[tuple[str, object]]:
+    db1.position = db2.position = db3.position + 1000  # early, so that both report it before db3 returns
     lose(db3)
-    db1.position = db2.position = db3.position + 1000
     db3.is_reachable = True
     yield "returned", readers(4)
     db3.position, db1.position = db1.position, db1.position + 1000
