@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import filecmp
 import json
 import subprocess
 import sys
@@ -42,8 +41,8 @@ def up(branch: str, release: str, commit: str, *, is_fresh: bool, is_empty: bool
         production.require_separate_cookies()
         is_update = bool(preview.release) and not is_fresh
         copies = bool(preview.production if is_update else settings()["production_data"]) and not is_empty
-        if is_update and (changed := _changed_migration(slot, preview.release, release)):
-            _say(f"{changed} has changed since it was applied, so the data starts over")
+        if is_update and (changed := preview.changed_migration(slot.migrations(release))):
+            _say(f"{changed} has changed since an earlier update, so the data starts over")
             is_update = False
         if is_update and copies == bool(preview.production):
             _update(slot, preview, release)
@@ -57,7 +56,7 @@ def up(branch: str, release: str, commit: str, *, is_fresh: bool, is_empty: bool
 
 def _create(slot: Slot, preview: Preview, release: str, *, copies: bool) -> None:
     # Saved first, so that a copy that may not be scrubbed never counts as a preview.
-    preview.release, preview.production, preview.rehearsal = "", "", {}
+    preview.release, preview.production, preview.rehearsal, preview.migrations = "", "", {}, {}
     preview.expires = time.time() + slots.CLAIM_SECONDS
     slot.save(preview)
     units.stop(slot)
@@ -108,21 +107,13 @@ def _update(slot: Slot, preview: Preview, release: str) -> None:
         units.stop(slot, "web")
         _start(slot, preview, preview.release)
         _prune(slot, preview)
-        raise Refusal(f"{refusal}\n  The preview runs its previous release again.") from None
-
-
-def _changed_migration(slot: Slot, old: str, new: str) -> str:
-    """Developers rewrite a branch's migrations, and Django would not apply them again."""
-    before, after = (slot.releases / release / "app" for release in (old, new))
-    for file in sorted(before.rglob("migrations/[0-9]*.py")):
-        path = file.relative_to(before)
-        if not (after / path).is_file() or not filecmp.cmp(file, after / path, shallow=False):
-            return str(path)
-    return ""
+        raise Refusal(f"{refusal}\n  Its previous release was started again.") from None
 
 
 def _migrate(slot: Slot, preview: Preview, release: str) -> None:
     _say(f"migrate: {' '.join(settings()['migrate']) or 'no command'}")
+    preview.migrations = slot.migrations(release)  # first, because a failed update may apply some
+    slot.save(preview)
     _step(slot, "migrate", release, preview.production)
     if preview.production:
         for part, rows in json.loads((slot.own / REPORT).read_text()).items():

@@ -48,6 +48,7 @@ class Preview:
     password: str = field(default_factory=lambda: secrets.token_hex(24), repr=False)
     release: str = ""  # empty until it has served
     commit: str = ""
+    migrations: dict[str, str] = field(default_factory=dict)  # digests of the files that may be applied
     # If its data is a copy: the release that production ran then, and what the migrations have cost since.
     production: str = ""
     rehearsal: dict[str, list[Any]] = field(default_factory=dict)
@@ -55,6 +56,10 @@ class Preview:
     @property
     def host_name(self) -> str:
         return f"{self.name}.{settings()['domain']}"
+
+    def changed_migration(self, digests: dict[str, str]) -> str:
+        """Developers rewrite a branch's migrations, and Django would not apply them again."""
+        return next((path for path, digest in self.migrations.items() if digests.get(path) != digest), "")
 
 
 @dataclass(frozen=True)
@@ -91,6 +96,14 @@ class Slot:
     @property
     def record(self) -> Path:
         return STATE / f"{self.number}.json"
+
+    def migrations(self, release: str) -> dict[str, str]:
+        """The digests of the release's own migrations, by path."""
+        source = self.releases / release / "app"
+        files = sorted(file for file in source.rglob("migrations/[0-9]*.py") if file.is_file())
+        return {
+            str(file.relative_to(source)): hashlib.sha256(file.read_bytes()).hexdigest() for file in files
+        }
 
     def load(self) -> Preview | None:
         with contextlib.suppress(FileNotFoundError):

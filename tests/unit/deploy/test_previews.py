@@ -33,8 +33,10 @@ BUILDER_SECRETS = {"PIP_INDEX_URL": "production's index", "NPM_TOKEN": "producti
 
 @pytest.fixture(autouse=True)
 def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "previews.json").write_text(json.dumps({"domain": "previews.example.net", "slots": 2}))
-    for name, path in (("SETTINGS", "previews.json"), ("STATE", ""), ("LOCKS", "locks")):
+    (tmp_path / "previews.json").write_text(
+        json.dumps({"application": "shop", "domain": "previews.example.net", "slots": 2})
+    )
+    for name, path in (("SETTINGS", "previews.json"), ("STATE", ""), ("LOCKS", "locks"), ("MOUNTS", "disks")):
         monkeypatch.setattr(slots, name, tmp_path / path)
     slots.settings.cache_clear()
 
@@ -128,6 +130,20 @@ def test_branch_keeps_its_slot_and_a_freed_one_is_reused():
 )
 def test_cookie_domains(cookie_domain, is_covered):
     assert bool(covering({"SESSION_COOKIE_DOMAIN": cookie_domain}, "previews.example.org")) is is_covered
+
+
+@pytest.mark.parametrize(
+    ("files", "changed"),
+    [({"0001_a": "a", "0002_b": "b"}, ""), ({"0001_a": "edited"}, "0001_a"), ({"0001_b": "a"}, "0001_a")],
+)
+def test_only_a_rewritten_migration_starts_over(files, changed):
+    slot = Slot(1)
+    for release, texts in (("old", {"0001_a": "a"}), ("new", files)):
+        (directory := slot.releases / release / "app/shop/migrations").mkdir(parents=True)
+        for name, text in texts.items():
+            (directory / f"{name}.py").write_text(text)
+    slot.save(Preview("fix", "fix", 0, migrations=slot.migrations("old")))
+    assert Path(slot.load().changed_migration(slot.migrations("new"))).stem == changed
 
 
 def test_rehearsal_shows_a_branchs_text_as_text():
