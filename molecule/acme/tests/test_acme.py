@@ -328,7 +328,7 @@ def test_disabling_removes_everything() -> None:
     assert is_from_cluster_ca(SHOP)
     places = "/etc /var/lib /usr/local/lib/bulkhead /usr/bin"
     assert (
-        on("lb1", f"find {places} -name python -prune -o \\( -name '*acme*' -o -name '*lego' \\) -print")
+        on("lb1", f"find {places} -name versions -prune -o \\( -name '*acme*' -o -name '*lego' \\) -print")
         == ""
     )
     assert changes(converge(acme_enabled=False)) == 0
