@@ -42,7 +42,6 @@ def start(slot: Slot) -> None:
         "max_wal_senders": 0,
         "min_wal_size": "32MB",
         "max_wal_size": "96MB",
-        "synchronous_commit": "off",
         "log_checkpoints": "off",
         # No statements or rows, as in production.
         "log_error_verbosity": "terse",

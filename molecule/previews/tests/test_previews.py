@@ -280,7 +280,6 @@ def test_preview_outlives_its_hosts_death_and_a_restore(site: Site) -> None:
     take_backup()
     up("main")
     fetch("main", "/rows/12", "POST")
-    time.sleep(1)  # its commits are asynchronous
     run("podman", "kill", container(HOST))
     try:
         wait_until(lambda: site.request("POST", "/rows/0", site.addresses[1]), RECOVERY_SECONDS, "a failover")
