@@ -13,7 +13,7 @@ from bulkhead.config.description.forms import Command, VariableName, VariableVal
 from bulkhead.config.schema import Model, Positive, Text, form
 from bulkhead.node.preview.slots import HOST_NAME, INSIDE, MAX_SLOTS, PASSWORD, SECRET, Slot
 
-PASSWORD_VARIABLE = "previews_password"  # noqa: S105 - a name
+LOGIN_VARIABLE = "previews_password"
 PORT = 8450  # on their host, as in the shared inventory
 MEDIA_ROOT = f"{INSIDE}/media"
 

@@ -35,7 +35,7 @@ from bulkhead.config.applications import PASSWORD, SITE_PASSWORD
 from bulkhead.config.description.application import parse
 from bulkhead.config.footprint import Footprint
 from bulkhead.config.logins import LOGIN_SUFFIX, PREVIOUS
-from bulkhead.config.previews import PASSWORD_VARIABLE
+from bulkhead.config.previews import LOGIN_VARIABLE
 from bulkhead.config.problem import listed
 from bulkhead.config.secrets_file import SecretsFile, dump, in_clear
 from bulkhead.config.tiers import CONVERGE_ORDER, Secret
@@ -220,8 +220,8 @@ def generate(path: Path, *, vault: bool) -> list[str]:
         full = complete(full, own.environment_name, names, own.suffix)
         if own.variables.get("site_login") and not full.get(name := own.footprint.identifier(SITE_PASSWORD)):
             full[name] = random_text(PASSWORD_LENGTH)
-        if own.variables.get("previews") and not full.get(PASSWORD_VARIABLE):
-            full[PASSWORD_VARIABLE] = random_text(PASSWORD_LENGTH)
+        if own.variables.get("previews") and not full.get(LOGIN_VARIABLE):
+            full[LOGIN_VARIABLE] = random_text(PASSWORD_LENGTH)
     if not file.text:
         write(path, full, vault=vault or file.is_vault)
     elif full != present or (vault and not file.is_vault and not file.has_encrypted_values):

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from bulkhead.config.description.derived_settings import has_own_database
-from bulkhead.config.previews import PASSWORD_VARIABLE, PORT, Previews
+from bulkhead.config.previews import LOGIN_VARIABLE, PORT, Previews
 from bulkhead.config.problem import Problem, listed
 from bulkhead.config.schema import plain, problems_with
 from bulkhead.preflight.cluster import Cluster
@@ -53,11 +53,11 @@ def _host(cluster: Cluster, previews: Previews) -> Iterator[Mistake]:
 
 
 def _secrets(cluster: Cluster, previews: Previews) -> Iterator[Mistake]:
-    password = str(cluster.variable(PASSWORD_VARIABLE) or "")
+    password = str(cluster.variable(LOGIN_VARIABLE) or "")
     if not password:
-        yield "", f"the secret {PASSWORD_VARIABLE} has no value", GENERATE_SECRETS
+        yield "", f"the secret {LOGIN_VARIABLE} has no value", GENERATE_SECRETS
     elif not password.isprintable() or ":" in password:
-        yield "", f"{PASSWORD_VARIABLE} must be one line, without a colon", "Change it: bulkhead secrets.edit"
+        yield "", f"{LOGIN_VARIABLE} must be one line, without a colon", "Change it: bulkhead secrets.edit"
     if cluster.application:
         known = [*cluster.application.secrets, *(cluster.variable("builder_secrets") or ())]
         for name in (name for name in previews.secrets if name not in known):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import os
+import subprocess
 import sys
 
 from bulkhead.node import launch
@@ -25,7 +25,7 @@ def preview(caller: Caller, arguments: list[str]) -> None:
         _require_manager(caller)
     command = [*launch.command(f"{LAUNCHERS}/preview"), *arguments]
     if action != "receive":
-        os.execv(command[0], command)  # noqa: S606 - no shell
+        sys.exit(subprocess.call(command))
     order = read_order()
     if not order["layers"]:
         raise Forbidden("a preview needs a release that has layers")
@@ -36,7 +36,7 @@ def build(caller: Caller, arguments: list[str]) -> None:
     caller.application("")
     _require_manager(caller)
     command = [*launch.command(f"{LAUNCHERS}/build-preview"), *arguments]
-    os.execv(command[0], command)  # noqa: S606 - no shell
+    sys.exit(subprocess.call(command))
 
 
 COMMANDS = {"preview": preview, "build-preview": build}

@@ -23,7 +23,7 @@ LOG = "bulkhead-previews"
 DISPENSABLE = ("/usr/bin/choom", "-n", "1000", "--", "/usr/bin/nice")
 LAYOUT = f"""SELECT json_build_object(
     'collation', ({COLLATION}), 'search_path', current_schemas(false),
-    'extensions', (SELECT coalesce(json_agg(ARRAY[extname, nspname]), '[]') FROM ({EXTENSIONS}) AS e))"""  # noqa: S608 - constants
+    'extensions', (SELECT coalesce(json_agg(ARRAY[extname, nspname]), '[]') FROM ({EXTENSIONS}) AS e))"""  # noqa: S608 - it joins constant queries, and no input
 
 
 def run_privately(activity: str, command: Sequence[object], **options: Any) -> str:

@@ -40,5 +40,5 @@
   vars: {ansible_become: false}
   no_log: true
   check_mode: false # stores nothing, and the next task needs its result
-  changed_when: false # the next task reports the change
+  changed_when: false # signing stores nothing. The task that installs the certificate reports the change
   register: __pki_signed

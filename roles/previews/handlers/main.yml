@@ -9,7 +9,8 @@
   changed_when: true
 
 - name: Restart the front end of previews
-  ansible.builtin.command: # noqa: command-instead-of-module  # the module has no try-restart
+  # The module has no try-restart, and would start the front end of a host whose slots are only half prepared.
+  ansible.builtin.command: # noqa: command-instead-of-module
     cmd: systemctl try-restart bulkhead-preview-front.service
     removes: "{{ __previews_units }}/bulkhead-preview-front.service"
   listen: node certificate changed

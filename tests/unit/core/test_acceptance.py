@@ -142,7 +142,8 @@ def test_healthy_cluster_passes(cluster):
     assert set(cluster.outcomes().values()) == {"passed"}
     report = cluster.report()
     assert '"badge kept">passed<' in report
-    parseString(report[report.index("<svg") : report.index("</svg>") + 6])  # noqa: S318 - our own output
+    picture = report[report.index("<svg") : report.index("</svg>") + len("</svg>")]
+    parseString(picture)  # noqa: S318 - this test has just generated it, so it has no hostile entities
 
 
 def test_monitors_expect_the_reboots(cluster):

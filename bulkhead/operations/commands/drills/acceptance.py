@@ -188,14 +188,14 @@ class Acceptance:
         try:
             with load:
                 started = load.now()
-                time.sleep(BASELINE_SECONDS)  # the length of the baseline
+                time.sleep(BASELINE_SECONDS)  # a sample of the load, to refuse a site that fails already
                 require_baseline(load)
                 results.started = started
                 with stoppable(self._operation.say, abortable=True) as stopping:
                     rolling.execute(self._operation, plan, observe, stopping)
                 if stopping.is_set():  # during the last host's turn
                     raise CancelledError("Stopped (Ctrl-C). Every host is in service.")
-                time.sleep(AFTER_SECONDS)  # the last host's address must serve again too
+                time.sleep(AFTER_SECONDS)  # so that the load also samples the last host after its return
         except FailedError as error:
             self._set(HEALTH, Outcome.FAILED, error.message)
             raise

@@ -11,4 +11,4 @@ class Command(BaseCommand):
     def handle(self, **_options):
         while True:
             cache.set("clock", EDITION)
-            time.sleep(0.5)  # the interval of its ticks
+            time.sleep(0.5)  # this command is a clock: tests see which release wrote the last tick
