@@ -83,14 +83,14 @@ def test_warm_shutdown_requeues_unfinished_tasks_at_the_deadline(
     cluster.node(first, f"systemctl stop {unit}")
     assert (cluster.jobs(short, "succeeded"), cluster.jobs(long, "succeeded")) == (1, 0)
     ready = "rabbitmqctl --quiet list_queues --vhost forge name messages_ready"
-    # In a warm shutdown Celery acknowledges only after all tasks finish, so the short task is requeued too.
-    wait_until(lambda: "hasty\t2\n" in cluster.node(cluster.broker, ready).stdout, "the messages are back")
+    # Since 5.7, Celery acknowledges the short task during the shutdown, so only the long one is requeued.
+    wait_until(lambda: "hasty\t1\n" in cluster.node(cluster.broker, ready).stdout, "the message is back")
     cluster.node(other, f"systemctl start {unit}")
     cluster.wait_done(prefix, 2)
     cluster.node(first, f"systemctl start {unit}")
     counts = cluster.told(prefix)
     assert (counts["jobs"], counts["done"]) == (2, 2)
-    assert cluster.told(long)["deliveries"] == 2
+    assert (cluster.told(short)["deliveries"], cluster.told(long)["deliveries"]) == (1, 2)
 
 
 @pytest.mark.usefixtures("working")
