@@ -307,9 +307,10 @@ def test_both_survive_the_primary_host_and_it_catches_up():
 
 @pytest.mark.step(name="rotation")
 def test_renewed_certificate_restarts_no_worker():
-    worker = "systemctl show --value --property=InvocationID 'shop-queue-default@*'"
+    """Only shop's names are in the host's certificate. They are also in its settings, so this checks blog."""
+    worker = "systemctl show --value --property=InvocationID 'blog-queue-default@*'"
     assert (before := on("host1", worker).strip())
-    edit("public_names: [blog.example, news.example]", "public_names")
+    ENTRIES.with_name("names.yml").write_text("public_names: [shop.example, news.example]\n")
     bulkhead("converge", "workers")
     assert "DNS:news.example" in on("host1", "openssl x509 -noout -text -in /etc/bulkhead/pki/node.crt")
     assert on("host1", worker).strip() == before
