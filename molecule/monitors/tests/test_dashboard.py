@@ -65,7 +65,9 @@ def drill(monitor: Monitor) -> Iterator[None]:
     def misbehave() -> bool:
         for _ in range(3):
             site.request("GET", "/fail", site.addresses[0])
-        site.request("POST", "/failing-jobs/1", site.addresses[0])
+        # Job 0 succeeds. After five failures in a row, later tests would find task_failing for an hour.
+        for number in (1, 0):
+            site.request("POST", f"/failing-jobs/{number}", site.addresses[0])
         site.request("GET", "/slow-query", site.addresses[0])
         statement = shlex.quote(f'SELECT pg_sleep(0.2) AS "{MARKUP}"')
         on("db1", f"{PSQL} journal --command {statement}")

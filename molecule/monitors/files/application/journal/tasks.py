@@ -4,4 +4,5 @@ from retrying import record as record
 
 @app.task
 def fail(number):
-    raise RuntimeError(f"job {number} fails on purpose")
+    if number:
+        raise RuntimeError(f"job {number} fails on purpose")
