@@ -27,6 +27,7 @@ from tests.lab_operator import (
     take_backup,
 )
 from tests.load import FAILING_SECONDS, Load, Visits, clients_at, visitors
+from tests.ordinary import changes
 from tests.pebble import shell
 from tests.scenario import wait_until
 from tests.sequence.site import Site
@@ -35,15 +36,7 @@ from tests.webhook import Webhook
 HOSTS = tuple(RECORDS)
 DNS_SECONDS, LEAVE_SECONDS, FAILOVER_SECONDS = 30, 10, 60
 THROUGH_DNS = "reads through DNS"
-SOURCE = STATE / "journal"
 TIMERS = "{tick: {command: [python, --version], every_seconds: 20, timeout_seconds: 15}}"
-MIGRATION = """from django.db import migrations
-
-
-class Migration(migrations.Migration):
-    dependencies = [("entries", "{last}")]
-    operations = [migrations.RunSQL("CREATE TABLE edition_{edition} ()")]
-"""
 # Clients, the operator and the DNS server still reach the host.
 PARTITION = """nft 'add table ip partition
 add chain ip partition in { type filter hook input priority -10; }
@@ -101,10 +94,9 @@ def release_of(host: str) -> str:
 
 
 def deploy_with_migration(*options: str) -> str:
-    edition = int((SOURCE / "edition").read_text()) + 1
-    (SOURCE / "edition").write_text(f"{edition}\n")
-    last = max(SOURCE.glob("entries/migrations/0*.py"))
-    last.with_stem(f"{edition + 1:04}_edition").write_text(MIGRATION.format(last=last.stem, edition=edition))
+    """One without a pause, which would refuse to start while a partitioned host runs the old release."""
+    changes.add_field("models.IntegerField(null=True)")
+    changes.commit()
     return bulkhead("deploy", "--yes", *options)
 
 
