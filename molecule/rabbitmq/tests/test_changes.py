@@ -54,9 +54,12 @@ def test_new_certificate_is_served_without_a_restart() -> None:
 def test_change_causes_a_rolling_restart_and_an_emptied_broker_rejoins() -> None:
     wait_until_healthy()
     node("mq3").check_output(f"systemctl stop rabbitmq-server && rm -r {HOME}/mnesia")
+    # Not CHANGE, which would stay: test_releases.py expects a converge that changes nothing.
+    for member in MEMBERS:
+        node(member).check_output("echo '# edited' >> /etc/rabbitmq/rabbitmq.conf")
     before = started()
     with numbering("restarted") as numbers:
-        run = converge("--extra-vars", CHANGE)
+        run = converge()
         assert run.returncode == 0, run.stdout[-4000:]
         numbers.go_on()
     wait_until_healthy()
