@@ -105,7 +105,10 @@ def rebuild(*hosts: str) -> None:
     lab = environment.variables["lab_name"]
     subprocess.run(["podman", "rm", "--force", "--time=0", *(f"{lab}-{host}" for host in hosts)], check=True)
     subprocess.run(["podman", "volume", "rm", f"{lab}-volume1"], check=True)
-    subprocess.run(["ansible-playbook", project() / "lab/create.yml"], stdin=subprocess.DEVNULL, check=True)
+    # Captured, because Ansible refuses pytest's stderr if that is non-blocking.
+    create = ["ansible-playbook", project() / "lab/create.yml"]
+    run = subprocess.run(create, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    assert run.returncode == 0, run.stdout[-4000:] + run.stderr
     run = converge()
     assert run.returncode == 0, run.stdout[-4000:]
 
