@@ -20,6 +20,7 @@ import made_releases
 import pytest
 from breaking import (
     aside,
+    fail_back,
     free_lock,
     on_node,
     require_nothing_lost,
@@ -182,7 +183,6 @@ def load(inventory: Inventory, token: str) -> Iterator[Load]:
 # --- a controller that dies ---------------------------------------------------------------------------------
 
 PLACES = {
-    "sending": r"\[\d+/\d+\].*: receive ",
     "migrating": r"\[\d+/\d+\].* migrate",
     "starting": r"{server}: starting",
     "on standby": r"{server}: standby",
@@ -201,8 +201,14 @@ def test_deploy_resumes_after_being_killed_at_each_step(cluster: Cluster, load: 
     """Kills each resumed deploy again at the next step."""
     with Connections() as connections:
         after = made_releases.build(cluster.inventory, connections, "new")  # no host has it yet
-    arguments = ["deploy", after, *NO_BAKE]
+    before, arguments = cluster.release(), ["deploy", after, *NO_BAKE]
     with load:
+        # The release is sent before the ledger has an entry, so there is nothing to resume yet.
+        with Running(*arguments) as controller:
+            controller.until(f"Sending {after} to ")
+            controller.process.send_signal(signal.SIGKILL)
+        free_lock(cluster.inventory)
+        assert cluster.release() == before
         for place in PLACES:
             killed_at(place, cluster, *arguments)
             free_lock(cluster.inventory)
@@ -210,7 +216,7 @@ def test_deploy_resumes_after_being_killed_at_each_step(cluster: Cluster, load: 
             arguments = ["deploy", "--resume", "--yes"]
         cluster.done(*arguments)
     cluster.require_healthy(after)
-    print(f"killed at {len(PLACES)} places: {load.requests} requests, lost {load.lost}")
+    print(f"killed at {len(PLACES) + 1} places: {load.requests} requests, lost {load.lost}")
     require_nothing_lost(load)
     cluster.second = after  # the next tests alternate between two releases that every host has
 
@@ -218,12 +224,11 @@ def test_deploy_resumes_after_being_killed_at_each_step(cluster: Cluster, load: 
 @pytest.mark.step(name="interruptions")
 @only_long
 @pytest.mark.usefixtures("requests_only")
-@pytest.mark.parametrize("place", shortened(PLACES, ("sending", "the workers switch", "switched"), only_soak))
+@pytest.mark.parametrize(
+    "place", shortened(PLACES, ("migrating", "the workers switch", "switched"), only_soak)
+)
 def test_killed_deploy_is_rolled_back(place: str, cluster: Cluster, load: Load) -> None:
     before, after = cluster.release(), cluster.other()
-    if place == "sending":  # a release that no host has yet
-        with Connections() as connections:
-            after = made_releases.build(cluster.inventory, connections, "new")
     with load:
         killed_at(place, cluster, "deploy", after, *NO_BAKE)
         free_lock(cluster.inventory)
@@ -367,6 +372,7 @@ def test_deploy_survives_load_balancer_reloads_restarts_and_a_crash(
         require_during_fault(loss, restarted, killed)
     assert cluster.release() == after
     start(nodes, victim)
+    fail_back(cluster.fab, WELL_SECONDS)
     cluster.require_healthy(after)
 
 
@@ -393,7 +399,8 @@ def test_deploy_rolls_back_when_an_app_server_dies_during_a_batch(
     start(nodes, victim)
     if code != ROLLED_BACK:
         cluster.done("rollback", "--yes", "--skip", victim)
-    wait_until(lambda: cluster.runs().get(victim) == before, WELL_SECONDS, "it has caught up")
+    # Its release is no sign that it has caught up: it also has the right one until its first poll of a peer.
+    wait_until_healthy(WELL_SECONDS)
     cluster.require_healthy(before)
 
 
