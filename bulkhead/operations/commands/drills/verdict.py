@@ -83,7 +83,7 @@ def judge_reboot(reboot: Reboot, samples: Sequence[Sample], *, leaves_dns: bool)
         detail += (
             f" Requests to its own address failed for {max(lost) - min(lost):.0f} s ({len(lost)} in all)"
         )
-        detail += ", while it was out of DNS." if leaves_dns else ". No DNS failover kept clients from it."
+        detail += ", while it was out of DNS." if leaves_dns else ". Without DNS failover, clients notice."
     return detail
 
 
@@ -92,6 +92,8 @@ def judge_requests(results: Results, allowed: float, *, is_single_host: bool) ->
     counted = results.counted
     failed = sorted((sample for sample in counted if not sample.good), key=lambda sample: sample.at)
     summary = f"{len(failed)} of {len(counted)} failed"
+    if excused := len(results.samples) - len(counted):
+        summary += f", besides the {excused} to a rebooting host"
     if is_single_host:
         return Outcome.UNTESTED, f"The site is down while its only host reboots: {summary}."
     if not results.reboots or not counted:
