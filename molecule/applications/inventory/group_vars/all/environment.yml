@@ -8,8 +8,6 @@ lb_drain_notice_seconds: 3
 # All requests come from the network's gateway.
 haproxy_rate_limit_exempt: [198.18.62.1]
 haproxy_threads: 1
-# So that adding and removing blog changes max_connections, which restarts PostgreSQL.
-pgbouncer_connections: 100
 # lab/webhook
 monitor_receivers: {team: {kind: webhook}}
 monitor_secrets: {team: "http://127.0.0.1:9099/alerts"}
