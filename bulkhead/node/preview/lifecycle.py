@@ -105,9 +105,13 @@ def _update(slot: Slot, preview: Preview, release: str) -> None:
         _serve(slot, preview, release)
     except Refusal as refusal:
         units.stop(slot, "web")
-        _start(slot, preview, preview.release)
+        outcome = "Its previous release serves again."
+        try:
+            _serve(slot, preview, preview.release)
+        except Refusal:
+            outcome = "Its previous release does not serve either. To start over, add --fresh."
         _prune(slot, preview)
-        raise Refusal(f"{refusal}\n  Its previous release was started again.") from None
+        raise Refusal(f"{refusal}\n  {outcome}") from None
 
 
 def _migrate(slot: Slot, preview: Preview, release: str) -> None:

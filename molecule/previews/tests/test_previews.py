@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 from branches import DOMAIN, HOST, cluster, committing, expire, fetch, git, leftovers, previews, request
 
 from bulkhead.errors import FailedError, ForbiddenError, RefusedError
@@ -68,6 +69,15 @@ def fill_disk(_request):
 def fill_memory(_request):
     return JsonResponse({"bytes": len(b"x" * 2**30)})
 """
+COLUMNS = """
+
+def columns(_request):
+    from django.db import connection
+
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT attname FROM pg_attribute WHERE attrelid = 'entries_row'::regclass")
+        return JsonResponse([name for name, in cursor], safe=False)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -79,6 +89,13 @@ def up(branch: str, *options: str, exit_code: int = 0) -> str:
     output = bulkhead("preview.up", branch, *options, exit_code=exit_code)
     print(output)
     return output
+
+
+def add_views(source: str, *names: str) -> None:
+    with (changes.APP / "views.py").open("a") as views:
+        views.write(source)
+    with (STATE / "journal/journal/urls.py").open("a") as urls:
+        urls.write(f"urlpatterns += [path(name, getattr(views, name)) for name in {names}]\n")
 
 
 def production(site: Site, method: str, path: str) -> object:
@@ -157,7 +174,7 @@ class TestBesideProduction:
         with committing("feature/Ranks"):
             changes.edit("views.py", "    photos = cache", "    raise KeyError('oops')\n    photos = cache")
         assert "oops" in up("feature/Ranks", exit_code=FailedError.exit_code)
-        wait_until(lambda: request("feature-ranks").status == 200, 60, "the previous release serves")
+        assert request("feature-ranks").status == 200
         assert previews()["feature/Ranks"]["release"] == before
 
     def test_previewer_needs_no_vault_and_can_do_nothing_else(self, previewer: Operator) -> None:
@@ -173,11 +190,7 @@ class TestBesideProduction:
 
     def test_preview_reaches_nothing_of_production(self, site: Site) -> None:
         with committing("probe", start_over=True):
-            with (changes.APP / "views.py").open("a") as views:
-                views.write(PROBES)
-            with (STATE / "journal/journal/urls.py").open("a") as urls:
-                names = "probe", "fill_disk", "fill_memory"
-                urls.write(f"urlpatterns += [path(name, getattr(views, name)) for name in {names}]\n")
+            add_views(PROBES, "probe", "fill_disk", "fill_memory")
         up("probe", "--empty")
 
         seen = fetch("probe", "/probe")
@@ -255,6 +268,31 @@ def test_failed_scrub_deletes_the_copy_and_shows_no_data(site: Site) -> None:
     assert "customer 666" in on(HOST, "journalctl -t bulkhead-previews -n 20")
 
 
+def test_copy_lacks_the_columns_that_production_keeps_for_a_rollback() -> None:
+    """No model has them, so the scrub could not reach their data."""
+
+    def deploy() -> None:
+        changes.commit()
+        git("add", "--all")
+        git("commit", "--message=Change the model")
+        bulkhead("deploy", "--yes", "--bake", "0")
+
+    field = changes.add_field("models.TextField(null=True)")
+    deploy()
+    changes.remove_field(field)
+    deploy()
+    assert field in str(status()["pending_cleanup"])
+    with committing("columns", start_over=True):
+        add_views(COLUMNS, "columns")
+
+    up("columns")
+
+    columns = fetch("columns", "/columns")
+    assert ("number" in columns, field in columns) == (True, False)
+    assert field in str(status()["pending_cleanup"])
+    bulkhead("preview.down", "columns")
+
+
 def test_cookie_domain_that_covers_previews_is_refused() -> None:
     with committing("cookies", start_over=True), (STATE / "journal/journal/settings.py").open("a") as file:
         file.write(f'SESSION_COOKIE_DOMAIN = ".{DOMAIN}"\n')
@@ -294,6 +332,21 @@ def test_preview_outlives_its_hosts_death_and_a_restore(site: Site) -> None:
     assert 12 in fetch("main", "/rows")
     up("main", "--fresh")
     assert 12 not in fetch("main", "/rows")
+
+
+def test_withdrawn_consent_deletes_only_the_copies() -> None:
+    git("branch", "empty")
+    up("empty", "--empty")
+    assert set(previews()) == {"main", "empty"}
+    file = STATE / "inventory/group_vars/all/previews.yml"
+    variables = yaml.safe_load(file.read_text())
+    del variables["previews"]["production_data"]
+    file.write_text(yaml.safe_dump(variables))
+
+    bulkhead("converge", "app_servers", "--yes")
+
+    wait_until(lambda: set(previews()) == {"empty"}, TENDED_SECONDS, "the copy is gone", poll_seconds=3)
+    assert (request("main").status, request("empty").status) == (404, 200)
 
 
 def test_converge_without_previews_removes_them() -> None:

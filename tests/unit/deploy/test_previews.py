@@ -73,6 +73,12 @@ def test_public_names_become_the_previews():
     assert values["SENDER"] == "team@shop.example.org"
 
 
+def test_own_environment_replaces_settings_and_secrets():
+    own = {"SITE_URL": "https://example.com/", "STRIPE_KEY": "test key"}
+    values = environment(Preview("fix", "fix", 0), environment=own)
+    assert {name: values[name] for name in (*own, "PAYMENT_KEY")} == {**own, "PAYMENT_KEY": "test key"}
+
+
 def test_database_is_the_slots_even_if_productions_url_is_listed():
     preview = Preview("fix", "fix", 0)
     values = environment(preview, secrets=["DATABASE_URL"])
