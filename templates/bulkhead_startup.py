@@ -20,26 +20,38 @@ _STORAGE = "bulkhead_storage.Storage"
 _MAIL_TO_LOG = "django.core.mail.backends.console.EmailBackend"
 
 
-def _use_bucket(settings: object) -> None:
-    """Makes the environment's bucket the default storage, unless the project has chosen another class."""
-    options, values = os.environ.get("UPLOADS_S3_OPTIONS"), vars(settings)
-    if not options:
-        return
-    import json
+def _has_plain_setting() -> bool:
+    """Before Django 5.1, DEFAULT_FILE_STORAGE takes precedence over STORAGES. Later versions ignore it."""
+    return bool(sys.modules["django"].VERSION < (5, 1))
 
+
+def _backend(settings: object) -> str:
+    """The class of the default storage."""
+    values = vars(settings)
     storages = values.get("STORAGES", {})
-    backend = storages.get("default", {}).get("BACKEND", _ON_DISK[0])
-    # Before Django 5.1, this setting takes precedence. Later versions ignore it.
-    has_plain_setting = sys.modules["django"].VERSION < (5, 1)
-    if has_plain_setting and ("DEFAULT_FILE_STORAGE" in values["_explicit_settings"] or not storages):
-        backend = values["DEFAULT_FILE_STORAGE"]
-    if backend not in _ON_DISK and not values.get("UPLOADS_REPLACE_STORAGE"):
-        return
-    values["STORAGES"] = {**storages, "default": {"BACKEND": _STORAGE, "OPTIONS": json.loads(options)}}
-    values.setdefault("UPLOADS_INHERIT_AWS_SETTINGS", False)  # the project's are for another bucket
-    if has_plain_setting:
-        values["DEFAULT_FILE_STORAGE"] = _STORAGE
+    if _has_plain_setting() and ("DEFAULT_FILE_STORAGE" in values["_explicit_settings"] or not storages):
+        return str(values["DEFAULT_FILE_STORAGE"])
+    return str(storages.get("default", {}).get("BACKEND", _ON_DISK[0]))
+
+
+def _replace_storage(settings: object, backend: str, options: object) -> None:
+    values = vars(settings)
+    values["STORAGES"] = {**values.get("STORAGES", {}), "default": {"BACKEND": backend, "OPTIONS": options}}
+    if _has_plain_setting():
+        values["DEFAULT_FILE_STORAGE"] = backend
         values["_explicit_settings"].discard("DEFAULT_FILE_STORAGE")
+
+
+def _choose_storage(settings: object) -> None:
+    """Makes the bucket or the volume the default storage, unless the project keeps another class."""
+    options, values = os.environ.get("UPLOADS_S3_OPTIONS"), vars(settings)
+    if options and (_backend(settings) in _ON_DISK or values.get("UPLOADS_REPLACE_STORAGE")):
+        import json
+
+        _replace_storage(settings, _STORAGE, json.loads(options))
+        values.setdefault("UPLOADS_INHERIT_AWS_SETTINGS", False)  # the project's are for another bucket
+    elif values.get("KEEP_REMOTE_STORAGE") is False and _backend(settings) not in _ON_DISK:
+        _replace_storage(settings, _ON_DISK[0], {})
 
 
 def _allow_idle_transactions(settings: object) -> None:
@@ -64,10 +76,8 @@ def _isolate_preview(settings: object) -> None:
         values["MAILERS"] = {alias: {"BACKEND": _MAIL_TO_LOG} for alias in values["MAILERS"]}
     else:
         values["EMAIL_BACKEND"] = _MAIL_TO_LOG
-    storages = values.get("STORAGES", {})
-    backend = storages.get("default", {}).get("BACKEND", "")
-    if values.get("UPLOADS_REPLACE_STORAGE") or backend.startswith(("storages.", _STORAGE)):
-        values["STORAGES"] = {**storages, "default": {"BACKEND": _ON_DISK[0]}}
+    if values.get("UPLOADS_REPLACE_STORAGE") or _backend(settings).startswith(("storages.", _STORAGE)):
+        _replace_storage(settings, _ON_DISK[0], {})
 
 
 def _adapt_settings(conf: ModuleType) -> None:
@@ -75,7 +85,7 @@ def _adapt_settings(conf: ModuleType) -> None:
 
     def load_with_defaults(settings: object, *args: object, **kwargs: object) -> None:
         load(settings, *args, **kwargs)
-        _use_bucket(settings)
+        _choose_storage(settings)
         _allow_idle_transactions(settings)
         _isolate_preview(settings)
 

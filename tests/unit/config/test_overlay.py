@@ -425,3 +425,20 @@ def test_own_remote_storage_is_kept_unless_the_environment_names_a_bucket(python
     assert storages["staticfiles"]["BACKEND"].startswith("django.")
     del project.environment["UPLOADS_URL"]
     assert project.settings()["STORAGES"]["default"]["BACKEND"] == "bulkhead_storage.Storage"
+
+
+def test_remote_storage_that_is_not_kept_gives_way_to_the_volume(python, tmp_path):
+    settings = 'MEDIA_ROOT = "m"\nSTORAGES = {"default": {"BACKEND": "storages.backends.s3.S3Storage"}}'
+    project = Project(python, tmp_path, settings).inspect()
+    assert project.settings()["STORAGES"]["default"]["BACKEND"].endswith("S3Storage")
+    overlay = project.root / "bulkhead_settings.py"
+    overlay.write_text(overlay.read_text().replace("STORAGE = True", "STORAGE = False"))
+    assert project.settings()["STORAGES"]["default"]["BACKEND"].endswith("FileSystemStorage")
+
+
+def test_preview_saves_to_its_own_directory(python, tmp_path):
+    project = Project(
+        python, tmp_path, 'STORAGES = {"default": {"BACKEND": "storages.backends.s3.S3Storage"}}'
+    )
+    project.environment["BULKHEAD_PREVIEW"] = "fix.previews.example"
+    assert project.settings()["STORAGES"]["default"]["BACKEND"].endswith("FileSystemStorage")
