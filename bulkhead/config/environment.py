@@ -220,13 +220,13 @@ class Environment(Lenient):
         "rollback", description="What a deploy does when too many hosts fail."
     )
     deploy_error_share: Share = Field(
-        0.02, description="Error rate that switched servers may have above the rate of the others."
+        0.02, description="Error rate that the new release may have above the rate before the deploy."
     )
     deploy_latency_factor: Factor = Field(
-        3.0, description="Switched servers may take this many times longer than the others."
+        3.0, description="The new release may take this many times longer than the old one."
     )
     deploy_least_requests: Positive = Field(
-        50, description="Requests needed to compare the switched servers with the others."
+        50, description="Requests needed to compare the new release with the old one."
     )
     deploy_keep_releases: Annotated[int, Field(strict=True, ge=2)] = Field(
         5, description="Releases that a host keeps, including the current and the previous one."

@@ -22,7 +22,7 @@ SEPARATOR = "\0"  # between the operands of a variadic task; no argument can con
 
 YES = "Do not ask for confirmation."
 DRY_RUN = "Show the plan and change nothing."
-WITHOUT_LOCK = "Run without the environment's lock, giving a reason. Only while etcd is down."
+WITHOUT_LOCK = "Run without the environment's lock, giving a reason. Only in an emergency."
 SHARED_HELP = {"yes": YES, "dry_run": DRY_RUN, "without_lock": WITHOUT_LOCK, "json": "Print JSON."}
 
 

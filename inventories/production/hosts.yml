@@ -59,7 +59,7 @@ all:
       children:
         databases: {}
 
-    # The only host that needs a Python package index. It must run the Debian release of the application servers.
+    # It downloads the application's packages, and must run the Debian release of the application servers.
     builders:
       hosts:
         build1: {ansible_host: 198.51.100.61}
