@@ -54,7 +54,7 @@ def alerts(monitor: Monitor) -> dict[str, Any]:
             heartbeat = True
         elif name == "OperationRunning":
             operations.append(labels.get("operation", "An operation"))
-        else:
+        elif labels.get("severity") != "none":  # those only suppress other alerts
             rows.append(
                 {
                     "severity": labels.get("severity", ""),

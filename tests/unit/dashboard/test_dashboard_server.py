@@ -226,6 +226,7 @@ def test_alerts_are_ordered_by_urgency_and_muted_ones_are_marked() -> None:
         alert("Inhibited", "warning", inhibitedBy=["2"]),
         alert("Warning", "warning"),
         alert("OperationRunning", "none"),
+        alert("HostRecentlyDown", "none"),
         alert("Critical", runbook="https://example.org/"),
     ]
     running = {"operation_running": [{"metric": {"operation": "deploy"}}]}
