@@ -113,6 +113,11 @@ def wait_for(command: str, pattern: str = "") -> str:
     sys.exit(f"Timed out: {command}")
 
 
+def logged_requests(count: int) -> list[dict[str, object]]:
+    log = wait_for("show events requests", f'(?s)("queries".*){{{count}}}')
+    return [json.loads(line) for line in re.findall(r'\{.*"queries".*', log)]
+
+
 def set_primary(state: str) -> None:
     (has_primary.set if state == "UP" else has_primary.clear)()
     wait_for("show stat", f"(?m)^postgres_primary,BACKEND,.*,{state},")
@@ -181,10 +186,8 @@ def observe_pause(clients: ThreadPoolExecutor) -> dict[str, object]:
 def observe_queries() -> dict[str, object]:
     sent = [{"Totals": "7,7 876,1500"}, {"Totals": "-1,-1"}, {"X-Bulkhead-Queries": "7,7"}]
     received = [response_to("GET", "/", **headers).getheader("X-Bulkhead-Queries") for headers in sent]
-    log = wait_for("show events requests", r'(?s)("queries".*){3}')
-    events = [json.loads(line) for line in re.findall(r'\{.*"queries".*', log)]
     return {
-        "log": [[event["queries"], event["milliseconds_queries"]] for event in events],
+        "log": [[event["queries"], event["milliseconds_queries"]] for event in logged_requests(3)],
         "client": received,
     }
 
@@ -243,7 +246,10 @@ def observe(clients: ThreadPoolExecutor) -> dict[str, object]:
     results: dict[str, object] = {"before": request("POST")}
     set_primary("DOWN")
     if "--for-good" in sys.argv:
-        return results | {"after the time limit": [request("POST"), request("POST")]}
+        return results | {
+            "after the time limit": [request("POST"), request("POST")],
+            "log": logged_requests(3),
+        }
     held = [clients.submit(request, "POST")]
     wait_until_held(1)
     results["health check"] = request("GET", "/readyz")

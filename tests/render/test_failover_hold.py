@@ -8,6 +8,7 @@ import pytest
 from haproxy_render import filters
 from test_haproxy import POOL, inputs, write
 
+from bulkhead.node.load_balancers import request_log
 from bulkhead.operations.tiers.load_balancers.hold import awaiting_response
 
 NODE = [{"name": "node", "address": "127.0.0.1"}]  # the name in the certificate
@@ -74,8 +75,12 @@ def test_reads_wait_on_request(lose_primary) -> None:
     assert lose_primary("--holds-reads", haproxy_failover_holds_reads=True) == STATUSES
 
 
-def test_requests_pass_after_the_time_limit(lose_primary) -> None:
-    assert lose_primary("--for-good", haproxy_failover_hold_seconds=3)["after the time limit"] == [500, 500]
+def test_requests_pass_after_the_time_limit_and_their_wait_is_logged(lose_primary) -> None:
+    results = lose_primary("--for-good", haproxy_failover_hold_seconds=5)
+    assert results["after the time limit"] == [500, 500]
+    held = results["log"][1]
+    assert held["milliseconds_request"] >= held["milliseconds_held"] - 1 > 2000  # both are rounded
+    assert held["milliseconds_held"] <= request_log.latency(held) <= held["milliseconds_total"] + 1
 
 
 def test_pooled_sessions_are_closed_with_the_primary(lose_primary) -> None:

@@ -59,7 +59,7 @@ class Meter:
         if not (pool := request_log.pool_of(event)):
             return
         status, failed = event.get("status", -1), request_log.has_failed(event)
-        milliseconds = request_log.milliseconds(event)
+        milliseconds = request_log.latency(event)
         path = f"{event['method']} {event['path']}" if event["event"] == "request" else "connections"
         self._windows[pool].add(at, path[:MAX_PATH_CHARACTERS], status, milliseconds, failed=failed)
         if totals := slow_paths.totals_of(event):

@@ -35,18 +35,26 @@ def server_of(event: dict[str, Any]) -> str:
     return "" if server.startswith("<") else server
 
 
-def milliseconds(event: dict[str, Any]) -> float:
-    """How long the client waited for the server: for the first byte of a response, or of a connection for
-    its start. How long a clone takes says nothing about a release."""
+def latency(event: dict[str, Any]) -> float:
+    """How many milliseconds the client waited for the first byte of a response, or for a connection's start.
+
+    Not until the last byte: how long a clone takes says nothing about the cluster.
+    """
     last = "milliseconds_connect" if event["event"] == "connection" else "milliseconds_response"
     if event[last] < 0:
         return float(max(0, event["milliseconds_total"]))
-    steps = ("milliseconds_queue", "milliseconds_connect", "milliseconds_response")
+    steps = ("milliseconds_held", "milliseconds_queue", "milliseconds_connect", "milliseconds_response")
     return float(sum(max(0, event.get(step, 0)) for step in steps))
 
 
+def server_latency(event: dict[str, Any]) -> float:
+    """Without the hold for a failover or a pause, which no release or path is to blame for."""
+    held: int = max(0, event.get("milliseconds_held", 0))
+    return max(0.0, latency(event) - held)
+
+
 def is_slower(event: dict[str, Any], limit: int) -> bool:
-    return event["event"] == "request" and milliseconds(event) >= limit
+    return event["event"] == "request" and latency(event) >= limit
 
 
 def slower_pattern(limit: int) -> str:

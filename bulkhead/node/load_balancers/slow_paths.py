@@ -17,7 +17,7 @@ def totals_of(event: dict[str, Any]) -> dict[str, int]:
 
     The wait for a thread is left out: in a busy pool, it would blame the paths that suffer from another.
     """
-    milliseconds = round(request_log.milliseconds(event)) - max(0, event["milliseconds_queue"])
+    milliseconds = round(request_log.server_latency(event)) - max(0, event["milliseconds_queue"])
     if milliseconds < SLOW_MILLISECONDS:
         return {}
     if event["event"] != "request" or event.get("reason") == "queue_timeout":

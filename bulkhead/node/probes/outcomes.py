@@ -57,7 +57,7 @@ def request_of(message: Any) -> Line | None:
     if event is None or not (pool := request_log.pool_of(event)):
         return None
     server, status = request_log.server_of(event), event.get("status", -1)
-    return [pool, server, status, request_log.milliseconds(event), event["termination"]]
+    return [pool, server, status, request_log.server_latency(event), event["termination"]]
 
 
 def task_of(message: Any) -> Line | None:

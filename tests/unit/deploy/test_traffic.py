@@ -79,6 +79,11 @@ def test_a_request_and_a_connection_become_short_lines(journal: Journal) -> None
     assert {"--after-cursor=c0", "--identifier=haproxy-log"} <= set(called.read_text().splitlines())
 
 
+def test_hold_for_a_failover_does_not_count_against_a_release(journal: Journal) -> None:
+    journal(entry(1, {**REQUEST, "milliseconds_held": 4000}))
+    assert outcomes.read(LOG, "", 0, 100)["lines"] == [[1_700_000_000.25, "web", "app1", 200, 33, "--"]]
+
+
 def test_request_without_a_response_uses_its_total_time(journal: Journal) -> None:
     journal(entry(1, {**REQUEST, "server": "<NOSRV>", "status": 503, "milliseconds_response": -1}))
     assert outcomes.read(LOG, "", 0, 100)["lines"] == [[1_700_000_000.25, "web", "", 503, 5000, "--"]]

@@ -126,6 +126,14 @@ def test_path_stays_text_on_the_screen_and_in_metrics():
     assert 'bulkhead_slow_path_query_seconds{pool="web",path="GET /[/b]\\"\\\\\x1b\\n"} 1.5\n' in metrics
 
 
+def test_held_request_counts_for_latency_but_not_against_its_path():
+    held = request(milliseconds=40, milliseconds_held=20_000, milliseconds_total=20_040)
+    metrics = "".join(meter(held).metrics(meter(held).summary(NOW)))
+    assert 'bulkhead_request_duration_seconds_sum{pool="web"} 20.04\n' in metrics
+    assert pools(held)["web"]["slow"] == {}
+    assert journal.matches(entry(held), query(slower_than="20s"))
+
+
 def test_slower_than_lists_only_requests_with_a_late_first_byte():
     slower = query(slower_than="1.5s")
     assert journal.matches(entry(request(milliseconds=1000, milliseconds_queue=500)), slower)
@@ -155,8 +163,12 @@ def test_slower_than_excludes_units():
         query(slower_than="1s", unit="patroni")
 
 
-def test_line_has_the_queries_if_they_were_counted(capsys):
-    events = (request(queries=876, milliseconds_queries=1500), request(queries=-1), request())
+def test_line_has_the_queries_and_the_hold_if_there_were_any(capsys):
+    events = (
+        request(queries=876, milliseconds_queries=1500),
+        request(queries=-1),
+        request(milliseconds_held=900),
+    )
     Printer(["lb1"], as_json=False).print([{**entry(event), "host": "lb1"} for event in events])
     endings = [line.partition("192.0.2.1")[2] for line in capsys.readouterr().out.splitlines()]
-    assert endings == [" queries=876 query_ms=1500", "", ""]
+    assert endings == [" queries=876 query_ms=1500", "", " held_ms=900"]

@@ -91,6 +91,8 @@ def _request(event: dict[str, Any]) -> str:
     start = "connection" if event["event"] == "connection" else f"{event['method']} {event['path']}"
     status = f" {event['status']}" if event.get("status", -1) >= 0 else ""
     remarks = [event.get("reason"), event["termination"] != "--" and f"termination={event['termination']}"]
+    if event.get("milliseconds_held", 0) > 0:
+        remarks.append(f"held_ms={event['milliseconds_held']}")
     if event.get("queries", -1) >= 0:
         remarks.append(f"queries={event['queries']} query_ms={event['milliseconds_queries']}")
     return " ".join(
