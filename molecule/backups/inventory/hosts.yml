@@ -8,7 +8,7 @@ all:
         db3: {ansible_host: 198.18.30.43}
     builders:
       hosts:
-        builder1: {ansible_host: 198.18.30.61}
+        builder1: {ansible_host: 198.18.30.61, node_memory_megabytes: 1024}
     # Also the client of bench/database.
     app_servers:
       hosts:

@@ -239,13 +239,17 @@ def test_disabling_removes_everything_and_enabling_keeps_open_connections() -> N
     assert reachable(HOSTS["app1"]) == {*SSH, 8080}
 
 
+@pytest.mark.usefixtures("restored")
 def test_converge_of_one_tier_admits_a_new_host_everywhere_and_drops_a_removed_one(tmp_path: Path) -> None:
     # The new host has this machine's address. Its SSH port is closed, as if it were still booting.
     worker = {"ansible_host": HOSTS["app1"], "ansible_port": 8081, "node_address": CONTROLLER}
     (tmp_path / "hosts.json").write_text(json.dumps({"workers": {"hosts": {"worker1": worker}}}))
-    sources = os.environ["ANSIBLE_INVENTORY"]
+    # What this scenario's inventory lacks to pass a converge's check.
+    missing = {"builders": {"hosts": {"app1": {}}}, "witnesses": {"hosts": {"db1": {}, "nfs1": {}}}}
+    (tmp_path / "missing.json").write_text(json.dumps(missing))
+    sources = f"{os.environ['ANSIBLE_INVENTORY']},{tmp_path}/missing.json"
     for inventory, expected in ((f"{sources},{tmp_path}/hosts.json", {*SSH, 5432}), (sources, SSH)):
-        result = run("bulkhead", "converge", "witnesses", ANSIBLE_INVENTORY=inventory)
+        result = run("bulkhead", "converge", "caches", ANSIBLE_INVENTORY=inventory)
         assert result.returncode == 0, result.stdout + result.stderr
         assert reachable(HOSTS["lb1"]) == reachable(HOSTS["lb2"]) == expected
 

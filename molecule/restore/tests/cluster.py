@@ -106,8 +106,16 @@ def free_lock() -> None:
 
 def start(*arguments: str) -> subprocess.Popen[str]:
     program = Path(sys.executable).parent / "fab"
+    sources = os.environ["ANSIBLE_INVENTORY"]
+    if arguments[0] == "converge":  # it requires a complete inventory
+        sources += f",{Path(__file__).with_name('load_balancer.yml')}"
     return subprocess.Popen(
-        [program, *arguments], cwd=project(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        [program, *arguments],
+        cwd=project(),
+        env=os.environ | {"ANSIBLE_INVENTORY": sources},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
     )
 
 

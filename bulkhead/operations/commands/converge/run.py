@@ -16,6 +16,7 @@ from bulkhead.operations.skeleton.operation import Operation, print_line, requir
 from bulkhead.operations.skeleton.playbooks import (
     PLAYBOOKS,
     UPDATE_FIREWALLS,
+    check,
     cluster_variables,
     has_firewall,
     is_partial,
@@ -67,6 +68,8 @@ def converge(
                 print_line(
                     f"Warning: --limit names {unknown}, which is not a host or group in the inventory."
                 )
+    if tier or limit:  # they leave out the play that checks the inventory
+        check()
     variables: dict[str, Any] = {"pgbackrest_start_empty": True} if start_empty else {}
     is_complete = playbook == "site" and not limit and not dry_run
     with Connections() as connections, tempfile.TemporaryDirectory(prefix="bulkhead-") as directory:
