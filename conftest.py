@@ -1,7 +1,9 @@
-"""Shared pytest hooks: let tests stop programs with signals, and keep passwords out of test names."""
+"""Pytest hooks for all tests and scenarios."""
 
 import os
 import signal
+
+import pytest
 
 os.environ.pop("ANSIBLE_FORCE_COLOR", None)  # Molecule sets it, and tests read Ansible's output
 
@@ -16,3 +18,9 @@ def pytest_configure() -> None:
 def pytest_make_parametrize_id(val: object, argname: str) -> str | None:
     """Hides a password parameter, because test names are printed with their parameters."""
     return argname if argname == "password" and val else None
+
+
+def pytest_runtest_logreport(report: pytest.TestReport) -> None:
+    """Prints a failure at once in `make prove`, where pytest's summary may be half an hour away."""
+    if report.failed and os.environ.get("BULKHEAD_PROOF"):
+        print(f"\n{report.nodeid}\n{report.longreprtext}", flush=True)
