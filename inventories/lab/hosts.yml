@@ -35,6 +35,8 @@ all:
         worker2: {ansible_host: 198.18.0.32}
       vars:
         node_memory_megabytes: 4096
+        # With less, busy application servers keep a new release from starting here in time.
+        lab_cpu_shares: 4096
     databases:
       hosts:
         db1: {ansible_host: 198.18.0.41, lab_cloud_image: true}
@@ -49,6 +51,8 @@ all:
         mq3: {ansible_host: 198.18.0.53}
       vars:
         node_memory_megabytes: 1024
+        # Requests that send a task wait for them.
+        lab_cpu_shares: 4096
     # Three hosts that fail independently of the load balancers.
     witnesses:
       children:
