@@ -34,8 +34,10 @@ Fab = Callable[..., subprocess.CompletedProcess[str]]
 @only_long
 @pytest.mark.parametrize("name", FAULTS)
 def test_drill_reports_its_result_and_restores_the_cluster(name: str, fab: Fab) -> None:
-    deadline = [] if name == "lb.planned" else [DRAIN]  # it would close connections that the drill counts
-    result = fab("drill", name, f"--duration={SECONDS}", *deadline, "--yes")
+    # A deadline would close connections that the planned drill counts. It also judges latency, which at the
+    # default rate is that of a saturated machine, even before the move.
+    option = "--rate=20" if name == "lb.planned" else DRAIN
+    result = fab("drill", name, f"--duration={SECONDS}", option, "--yes")
     print(result.stdout + result.stderr)
     assert result.returncode == 0
     match = re.search(r"Report: (\S+[.]html)", result.stdout)
