@@ -47,9 +47,9 @@ def on_node(host: str, command: str, *, given: str = "") -> str:
     return result.stdout.strip()
 
 
-def users(inventory: Inventory, token: str) -> Load:
+def users(inventory: Inventory, token: str, pace: float = PACE) -> Load:
     """Every kind of request, at both public addresses."""
-    return Load(inventory, everything(inventory.public_addresses, writes=True, pace=PACE), token=token)
+    return Load(inventory, everything(inventory.public_addresses, writes=True, pace=pace), token=token)
 
 
 def wait_for_load(load: Load) -> None:

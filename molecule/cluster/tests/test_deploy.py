@@ -197,8 +197,11 @@ PLACES = {
 
 @pytest.mark.step(name="interruptions")
 @only_long  # unit tests resume every step
-def test_deploy_resumes_after_being_killed_at_each_step(cluster: Cluster, load: Load) -> None:
+def test_deploy_resumes_after_being_killed_at_each_step(cluster: Cluster, token: str) -> None:
     """Kills each resumed deploy again at the next step."""
+    # Releases start and stop for minutes without a break. At the usual pace, two cores fall ever further
+    # behind, until a start times out.
+    load = users(cluster.inventory, token, pace=0.1)
     with Connections() as connections:
         after = made_releases.build(cluster.inventory, connections, "new")  # no host has it yet
     before, arguments = cluster.release(), ["deploy", after, *NO_BAKE]
