@@ -35,7 +35,7 @@ all:
         worker2: {ansible_host: 198.18.0.32}
       vars:
         node_memory_megabytes: 4096
-        # With less, busy application servers keep a new release from starting here in time.
+        # A release has the same time to start here as on the application servers.
         lab_cpu_shares: 4096
     databases:
       hosts:
