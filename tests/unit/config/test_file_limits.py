@@ -4,7 +4,7 @@ import pytest
 
 from bulkhead.config import alert_rules, project_file, secrets_file
 from bulkhead.errors import SettingsError
-from tests.unit.config.test_settings_set import SHARED, project  # noqa: F401
+from tests.unit.config.real_project import SHARED
 
 TEXTS = {
     "brackets": "a: " + "[\n" * 100_000 + "]" * 100_000,
@@ -24,7 +24,7 @@ TEXTS = {
 @pytest.mark.parametrize(
     "file", [SHARED, "inventories/production/hosts.yml", "inventories/production/host_vars/app1.json"]
 )
-def test_inventory_file_is_named(project, capsys, file, command, kind):  # noqa: F811
+def test_inventory_file_is_named(project, capsys, file, command, kind):
     project.write(file, TEXTS[kind])
     project.run(command, code=2)
     assert file in capsys.readouterr().err

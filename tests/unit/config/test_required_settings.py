@@ -1,7 +1,5 @@
 """A required setting has no value until the operator gives one. No host is contacted."""
 
-# ruff: noqa: F811 - pytest passes the imported fixture `project` as an argument
-
 import re
 import shutil
 from unittest.mock import Mock
@@ -13,8 +11,8 @@ from bulkhead.config import inventory
 from bulkhead.errors import SettingsError
 from bulkhead.projects.inspection.describe import describe
 from bulkhead.projects.inspection.text import text_of
+from tests.unit.config.real_project import DESCRIPTION, SHARED
 from tests.unit.config.test_inspection import STARTED, write
-from tests.unit.config.test_settings_set import DESCRIPTION, SHARED, project  # noqa: F401
 
 UNSET = "    VAT_RATE: null  # required\n    SENTRY_DSN:\n"
 INVENTED = """\

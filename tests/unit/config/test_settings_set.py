@@ -1,34 +1,16 @@
 """`settings.set` and `settings.unset`, in a real project. The rollout is a fake: no host is contacted."""
 
-import os
 import shutil
-import sys
 
 import pytest
 
 from bulkhead import errors
-from bulkhead.cli import namespace
-from bulkhead.cli.program import Bulkhead
 from bulkhead.config import inventory
 from bulkhead.config.description.own_settings import with_values
-from bulkhead.operations.commands.deploy import environment
 from bulkhead.projects.applications.yaml_file import YamlFile
-from bulkhead.projects.files import create
-from bulkhead.terminal import streams
+from tests.unit.config.real_project import SHARED
 
 pytestmark = pytest.mark.real_programs
-SHARED = "inventories/shared/group_vars/all/application.yml"
-DESCRIPTION = """\
----
-application:
-  name: shop
-  source: ../shop
-  wsgi: shop.wsgi:application
-  environment:
-    TZ: UTC  # of the office
-  secrets: [MAILER]
-application_environment: {HOSTS: "{{ public_hosts | first }}"}  # per environment
-"""
 BLOG = """\
 applications:
   blog:
@@ -39,53 +21,6 @@ TEXTS = [
     *("a=b=c", "{{ 6 * 7 }}", "{% x", "#jinja2:x", "$HOME `id`", "no", "010", "1e3", "~", "", " a # b: c "),
     *('["a"]', 'it\'s "é" \\n 🙂', "one\ntwo\r\n", "a\u2028b\x85", "--yes", "deploy"),
 ]
-
-
-class Project:
-    def __init__(self, root):
-        self.root, self.requests, self.error = root, [], None
-
-    def roll_out(self, _inventory, _connections, request):
-        self.requests.append(request)
-        self.during = self.files()
-        if self.error:
-            raise self.error
-
-    def run(self, *arguments, code=0):
-        try:
-            Bulkhead(namespace=namespace).run(["bulkhead", "--env", "production", *arguments])
-        except SystemExit as stopped:
-            result = stopped.code
-        else:
-            result = 0
-        assert result == code
-
-    def write(self, name, text):
-        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-        (self.root / name).write_text(text)
-
-    def files(self):
-        return {path: path.read_bytes() for path in (self.root / "inventories").rglob("*.yml")}
-
-    def deployed(self, app="shop"):
-        """The settings that the next deploy gives a host."""
-        own = inventory.load().for_application(app)
-        host = own.hosts("app_servers")[0]
-        return environment.of_hosts(own, [host], only_secrets=False)[host.name]
-
-
-@pytest.fixture
-def project(tmp_path, monkeypatch):
-    project = Project(tmp_path / "cluster")
-    create(str(project.root))
-    project.write(SHARED, DESCRIPTION)
-    project.write("inventories/production/group_vars/all/secrets.yml", "application_secrets: {MAILER: x}\n")
-    variables = {name: value for name, value in os.environ.items() if name != "BULKHEAD_STATE"}
-    monkeypatch.setattr(os, "environ", variables | {"BULKHEAD_PROJECT": str(project.root)})
-    monkeypatch.setattr(sys, "argv", [])
-    monkeypatch.setattr(streams, "_environment", None)
-    monkeypatch.setattr("bulkhead.operations.commands.deploy.run.operate", project.roll_out)
-    return project
 
 
 @pytest.mark.parametrize("app", ["shop", "blog"])
