@@ -22,8 +22,9 @@ NO_EMAIL = "noemail@example.com"  # lego's directory for an account without an a
 MAX_ERROR_LENGTH = 400
 MIN_SECRET_LENGTH = 8  # shorter values are timeouts and regions
 LOG_TIME = re.compile(r"^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d ", re.MULTILINE)
-# The CA no longer knows the account or the certificate, so only a new registration and order can succeed.
-FORGOTTEN = re.compile(r"accountDoesNotExist|replaces|could not find an order")
+# The CA does not know the account, or the certificate that the order replaces. If it says so with status 500,
+# lego repeats the request with the same nonce, and reports only that.
+UNRENEWABLE = re.compile(r"accountDoesNotExist|replaces|could not find an order|badNonce")
 FAILED_VALIDATION = re.compile(
     r"invalid (authorization|challenge)|acme:error:(caa|connection|dns|unauthorized)"
 )
@@ -75,9 +76,12 @@ def obtain(settings: Settings, name: str) -> Certificate:
     try:
         _run(settings, name, action)
     except LegoError as error:
-        if not error.validated and FORGOTTEN.search(str(error)):
-            shutil.rmtree(directory)
-        raise
+        if current is None or error.validated or not UNRENEWABLE.search(str(error)):
+            raise
+        # The old certificate stays until this succeeds: after an outage of the CA, a renewal may work again.
+        shutil.rmtree(directory / "accounts")
+        _write_account(settings, directory, registered=False)
+        _run(settings, name, ["run"])
     certificate = issued(settings, name)
     if certificate is None:
         raise LegoError("lego wrote no certificate with a matching key")

@@ -30,6 +30,6 @@ def test_first_converge_gives_every_host_a_certificate() -> None:
 def test_host_replaces_a_revoked_certificate_without_a_reload() -> None:
     before, workers = serials(), on("host2", "pgrep --exact haproxy")
     PEBBLE.revoke(container("host2"), NAME)
-    on("host2", "/usr/local/lib/bulkhead/acme renew")
+    assert f"{NAME}: installed" in on("host2", "/usr/local/lib/bulkhead/acme renew 2>&1")
     assert [old == new for old, new in zip(before, serials(), strict=True)] == [True, False, True]
     assert on("host2", "pgrep --exact haproxy") == workers

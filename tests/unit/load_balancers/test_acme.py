@@ -217,6 +217,38 @@ def self_signed(days_left: int) -> str:
 
 
 @pytest.mark.parametrize(
+    ("problem", "actions"),
+    [
+        ("accountDoesNotExist :: no such account", ["renew", "run"]),
+        ("malformed :: could not find an order for the given certificate", ["renew", "run"]),
+        ("badNonce :: JWS has an invalid anti-replay nonce", ["renew", "run"]),
+        ("connection :: timeout during connect", ["renew"]),
+        ("rateLimited :: too many certificates", ["renew"]),
+    ],
+)
+def test_certificate_that_the_ca_cannot_renew_is_ordered_anew_and_kept_meanwhile(
+    problem: str, actions: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    commands: list[list[str]] = []
+
+    def fail(command: list[str], _environment: object) -> tuple[int, str]:
+        commands.append(command)
+        return 1, f"2027/01/15 08:00:00 urn:ietf:params:acme:error:{problem}\n"
+
+    monkeypatch.setattr(lego, "_execute", fail)
+    monkeypatch.setattr(paths, "STATE", tmp_path)
+    settings, pem = replace(SETTINGS, account_key=secrets.authority_key()), self_signed(10)
+    directory = settings.state_of("shop.example") / "lego/certificates"
+    directory.mkdir(parents=True)
+    (directory / "shop.example.pem").write_text(pem)
+    (directory / "shop.example.crt").write_text(pem.partition("-----END")[0])
+    with pytest.raises(lego.LegoError, match=problem.partition(" ")[0]):
+        lego.obtain(settings, "shop.example")
+    assert [word for command in commands for word in command if word in ("renew", "run")] == actions
+    assert lego.issued(settings, "shop.example") == Certificate.parse(pem)
+
+
+@pytest.mark.parametrize(
     ("own", "peer", "result"),
     [(None, 80, 80), (-1, 80, 80), (30, 80, 30), (-1, -2, -1), (None, -2, None), (None, None, None)],
 )
