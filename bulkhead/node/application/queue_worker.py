@@ -128,6 +128,19 @@ def heed_signals(app: Any) -> None:
     app.steps["consumer"].add(WakeOnSignal)
 
 
+def keep_event_loop(app: Any) -> None:
+    """Kombu forgets the current event loop when the broker is lost. A stopping worker would then send no
+    heartbeats or acknowledgements while its tasks finish, and the broker would deliver them again."""
+    from celery import bootsteps
+    from kombu.asynchronous import set_event_loop
+
+    class KeepEventLoop(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is installed only in releases
+        def register_with_event_loop(self, _consumer: Any, hub: Any) -> None:
+            set_event_loop(hub)
+
+    app.steps["consumer"].add(KeepEventLoop)
+
+
 def own_control_queue(app: Any) -> None:
     """Gives each connection a control queue of its own, which lives and dies with it on the same broker.
 
@@ -180,6 +193,7 @@ def main(arguments: list[str]) -> None:
     signals.worker_ready.connect(watch.start, weak=False)
     follow_gate(app, watch)
     heed_signals(app)
+    keep_event_loop(app)
     own_control_queue(app)
     count_by_consumer(app)
     republisher = Republisher()

@@ -75,6 +75,8 @@ def test_warm_shutdown_requeues_unfinished_tasks_at_the_deadline(
     first, other = cluster.workers
     unit = f"forge-queue-hasty@{working.id}"
     cluster.node(other, f"systemctl stop {unit}")
+    # A worker that has reconnected must stop like any other.
+    cluster.node(cluster.broker, "rabbitmqctl close_all_connections --vhost forge test")
     short, long = f"{prefix} short", f"{prefix} long"
     # Create the short job last: it must still be running at the stop, and creating a job takes seconds.
     cluster.make_jobs(long, "--queue hasty --seconds 30")
