@@ -66,8 +66,9 @@ def converged(**variables: str) -> subprocess.CompletedProcess[str]:
 
 
 def etcd_programs() -> set[str]:
-    command = "readlink /proc/$(systemctl show --value --property=MainPID etcd)/exe"
-    return {on_node(member, command).strip() for member in MEMBERS}
+    """Read as etcd's user, because root lacks CAP_SYS_PTRACE in a container."""
+    command = "runuser -u etcd readlink /proc/$(systemctl show --value --property=MainPID etcd)/exe"
+    return {on_node(member, command) for member in MEMBERS}
 
 
 def change(run: str, **variables: str) -> None:
