@@ -62,9 +62,9 @@ CLONING = "creating replica"
 # Errors of PostgreSQL's own processes and of clones. A client's error is prefixed with the client's name.
 ERROR = r"^(\[\d+\]|pg_\w+: error:.*) (FATAL|PANIC): "
 ADMINISTRATOR = "due to administrator command"
-# The primary permanently refuses to stream.
+# The primary permanently refuses to stream. A diverged member that has fetched its history no longer starts.
 REMOVED = "has already been removed"
-CANNOT_CATCH_UP = re.compile(rf"{REMOVED}|is not in this server's history")
+CANNOT_CATCH_UP = re.compile(rf"{REMOVED}|this server's history|does not contain minimum recovery point")
 LOCK = "SELECT pg_try_advisory_lock(hashtext('bulkhead clone'))"
 CLONES = """
     SELECT host(client_addr), backup_streamed, backup_total

@@ -146,6 +146,12 @@ def test_diverged_former_primary_is_not_recloned_automatically() -> None:
 
     podman("start", old)
     wait_until(lambda: found("replication_diverged", old), BACK_SECONDS, f"status reports {old} as diverged")
+    on_node(old, "systemctl restart patroni")
+    wait_until(
+        lambda: "is not a child" in on_node(old, "cat /run/postgres-watch/state.json"),
+        BACK_SECONDS,
+        "PostgreSQL refuses to start with the new timeline's history",
+    )
     stays(
         lambda: ask("patroni", old).get("state") != "creating replica", ROUNDS_SECONDS, "it is not re-cloned"
     )
