@@ -226,7 +226,7 @@ def self_signed(days_left: int) -> str:
         ("rateLimited :: too many certificates", ["renew"]),
     ],
 )
-def test_certificate_that_the_ca_cannot_renew_is_ordered_anew_and_kept_meanwhile(
+def test_certificate_that_the_ca_cannot_renew_is_ordered_again_and_kept_meanwhile(
     problem: str, actions: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     commands: list[list[str]] = []
