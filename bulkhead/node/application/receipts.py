@@ -134,21 +134,21 @@ class Supervisor:
         self._receipts = Receipts(worker, queue, republisher)
         self._execute = worker.controller._process_task
         worker.controller._process_task = self._submit
+        worker.pool.flush = self._flush
 
     def connected(self) -> None:
         """Also repairs the pool after a lost connection, when Celery takes all its processes to be idle."""
-        from celery.worker import state
-
-        for token, request in list(self._receipts.running.items()):
-            if not request.time_start:  # the pool has forgotten it, but a process may have got it
-                self._receipts.close(token, failed=True)
         pool = self._worker.pool._pool
-        busy = {request.worker_pid for request in state.active_requests}
+        busy = {job._write_to for job in pool._cache.values()}
         for process in pool._pool:
-            if process.pid in busy and self._worker.controller.semaphore.value:
+            if process in busy and self._worker.controller.semaphore.value:
                 self._worker.controller.semaphore.acquire(lambda: None)
                 pool._busy_workers.add(process.inqW_fd)
         self._receipts.subscribe()
+        known = {job.correlation_id for job in pool._cache.values()}
+        for token, request in list(self._receipts.running.items()):
+            if not request.time_start and request.id not in known:
+                self._receipts.hand_back(token)
 
     def shut_down(self) -> None:
         """The pool has stopped."""
@@ -158,6 +158,19 @@ class Supervisor:
         with contextlib.suppress(*self._worker.connection_errors):
             if self._worker.task_consumer:
                 round_trip(self._worker.task_consumer.channel, self._queue)  # the last receipts arrive
+
+    def _flush(self) -> None:
+        """At a stop or a lost connection, the pool forgets the tasks that no process has accepted yet. Those
+        in a process's pipe run all the same, so it must keep them."""
+        pool = self._worker.pool._pool
+        sent = [job for job in pool._cache.values() if job._write_to and not job._accepted]
+        for job in sent:
+            job._accepted = True
+        try:
+            pool.flush()
+        finally:
+            for job in sent:
+                job._accepted = False
 
     def _submit(self, request: Any) -> None:
         """A process is free for this task."""

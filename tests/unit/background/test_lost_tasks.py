@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from bulkhead.config.places import FILES
+from bulkhead.node.brokers.messages import RECEIPTS_PREFIX
 from tests import loopback
 from tests.scenario import only_long, wait_until
 from tests.unit.background.test_rabbitmq_access import access
@@ -158,6 +159,10 @@ class Shop:
 
     def wait_for(self, *lines):
         wait_until(lambda: set(lines) <= set(self.log()), PATIENCE_SECONDS, ", ".join(lines))
+
+    def has_worked(self, worker):
+        pool = Path(f"/proc/{worker.pid}/task/{worker.pid}/children").read_text().split()
+        return any(file.read_text() in pool for file in self.directory.glob("*.pid"))
 
     def kill_task(self, name):
         file = self.directory / f"{name}.pid"
@@ -308,10 +313,10 @@ def test_deploys_and_drains_under_load_make_no_dead_letter(shop):
     shop.send("plain.apply_async(['later'], countdown=10)", "[plain.delay(str(n)) for n in range(60)]")
     old.terminate()
     for _ in range(3):
-        count, new = len(shop.log()), shop.start(prefetch=4)
+        new = shop.start(prefetch=4)
         shop.send(f"plain.delay('{len(names)}')")
         names.append(str(len(names)))
-        wait_until(lambda count=count: len(shop.log()) > count + 1, PATIENCE_SECONDS, "the next one works")
+        wait_until(lambda new=new: shop.has_worked(new), PATIENCE_SECONDS, "the next one works")
         shop.stop(new)
     shop.release()
     assert old.wait(PATIENCE_SECONDS) == 0
@@ -320,6 +325,34 @@ def test_deploys_and_drains_under_load_make_no_dead_letter(shop):
     shop.stop(last)
     shop.wait_until_empty()
     assert (shop.log(), shop.letters()) == (ran_once("long", "later", *names), {})
+
+
+@pytest.mark.parametrize("event", ["stop", "lost connection"])
+def test_task_that_a_process_has_not_read_yet_runs_once(shop, proxy, event):
+    def receipts(column):
+        rows = json.loads(shop.control("list_queues", "--formatter=json", "name", column))
+        return sum(row[column] for row in rows if row["name"].startswith(RECEIPTS_PREFIX + shop.queue))
+
+    worker = shop.start(port=proxy.port)
+    shop.send("plain.delay('first')")
+    shop.wait_for("first finished")
+    shop.wait_until_empty()
+    os.killpg(worker.pid, signal.SIGSTOP)
+    worker.send_signal(signal.SIGCONT)  # only the pool's processes stay frozen
+    shop.send("plain.delay('a')")
+    wait_until(lambda: receipts("messages"), PATIENCE_SECONDS, "it has a receipt")
+    if event == "stop":
+        worker.terminate()
+    else:
+        proxy.cut()
+    shop.start("two")
+    wait_until(lambda: receipts("consumers") == 2, PATIENCE_SECONDS, "both workers are connected")
+    os.killpg(worker.pid, signal.SIGCONT)
+    shop.wait_for("a finished")
+    if event == "stop":
+        assert worker.wait(PATIENCE_SECONDS) == 0
+    shop.wait_until_empty()
+    assert (shop.log(), shop.letters()) == (ran_once("first", "a"), {})
 
 
 def test_revoked_task_leaves_no_receipt(shop):
