@@ -17,7 +17,7 @@ puts the broker back into service, because a drained broker has no clients.
 Without quorum a broker confirms nothing but still accepts clients, which then hang. `watch` follows the
 broker's log for members that leave or join. When quorum is lost, it closes the listeners and all connections,
 so that clients try another broker. When quorum returns, it reopens the listeners unless the broker is
-drained. It also helps a returning member whose metadata does not catch up.
+drained.
 """
 
 from __future__ import annotations
@@ -59,30 +59,6 @@ TRANSFER_LEADERS = (
     " {ok, Members, {_, Node} = Leader} <- [ra:members(amqqueue:get_pid(Queue))], Node =:= node(),"
     " [_ | _] = Others <- [[Member || {_, Peer} = Member <- Members, lists:member(Peer, Peers)]]]."
 )
-# Ra can offer a returning member a snapshot that it already has, and nothing else until the next election
-# (github.com/rabbitmq/ra/pull/641). That member cannot boot. So for five minutes, the metadata leader steps
-# down if a follower is behind and makes no progress for 15 s. This runs in the broker, and returns at once.
-STEP_DOWN_FOR_STALLED_FOLLOWER = """
-Metrics = fun(Node) -> rpc:call(Node, ra, key_metrics, [{rabbitmq_metadata, Node}], 2000) end,
-Followers = fun() ->
-    [{Applied, Node} || Node <- nodes(), #{state := State, last_applied := Applied} <- [Metrics(Node)],
-                        lists:member(State, [follower, await_condition, pre_vote])]
-end,
-StepsDown = fun(_) ->
-    #{commit_index := Committed} = Metrics(node()),
-    Before = Followers(),
-    timer:sleep(15000),
-    {Current, Behind} = lists:partition(fun({Applied, _}) -> Applied >= Committed end, Followers()),
-    case {Metrics(node()), Current, [Follower || Follower <- Behind, lists:member(Follower, Before)]} of
-        {#{state := leader}, [{_, Successor} | _], [{_, Stalled} | _]} ->
-            logger:warning("The metadata of ~s is not catching up: stepping down", [Stalled]),
-            ok =:= ra:transfer_leadership({rabbitmq_metadata, node()}, {rabbitmq_metadata, Successor});
-        _ -> false
-    end
-end,
-spawn(fun() -> group_leader(whereis(init), self()), catch lists:any(StepsDown, lists:seq(1, 20)) end).
-"""
-
 
 Done = subprocess.CompletedProcess[str]
 
@@ -252,10 +228,8 @@ def order(news: str, *arguments: str) -> str:
 
 def watch(lines: Iterable[str]) -> None:
     """Runs attend() now, and whenever the broker logs that a member left or joined."""
-    for line in itertools.chain(["the start"], lines):
+    for _ in itertools.chain(["the start"], lines):
         wait_for(attend, time.monotonic() + ATTEND_SECONDS)
-        if re.search(r"(?<!rabbit on )node \S+ up", line):  # connected, but not booted yet
-            run("rabbitmqctl", "--silent", "eval", STEP_DOWN_FOR_STALLED_FOLLOWER, seconds=ATTEND_SECONDS)
 
 
 def changes_of_members() -> Iterable[str]:

@@ -51,28 +51,32 @@ def test_killed_broker_loses_no_message() -> None:
 
 @only_long
 def test_returning_broker_catches_up_although_it_is_only_offered_a_snapshot_that_it_has() -> None:
+    """RabbitMQ 4.0.5 stalls here, and so does Ra 3 before 3.1.9 (github.com/rabbitmq/ra/pull/641)."""
+
     def evaluate(member: str, expression: str) -> str:
         return str(node(member).check_output("rabbitmqctl --silent eval %s", expression))
 
     def metric(member: str, name: str) -> str:
         return evaluate(member, f"maps:get({name}, ra:key_metrics({{rabbitmq_metadata, node()}})).")
 
+    def snapshots_sent() -> int:
+        counters = "maps:get({rabbitmq_metadata, node()}, ra_counters:overview())"
+        return int(evaluate(leading, f"maps:get(snapshots_sent, {counters})."))
+
     returning, leading = "mq1", "mq2"
-    node(returning).check_output("systemctl restart rabbitmq-server")
     evaluate(leading, "Self = {rabbitmq_metadata, node()}, ra:transfer_leadership(Self, Self).")
     wait_until(lambda: metric(leading, "state") == "leader", 60, f"{leading} leads")
     write = "khepri:put(rabbitmq_metadata, [filler], N, #{async => true})"
     evaluate(leading, f"[{write} || N <- lists:seq(1, 5000)], rabbit_khepri:put([filler], 0).")
     wait_until(lambda: all(int(metric(member, "snapshot_index")) > 0 for member in MEMBERS), 60, "snapshots")
+    before = snapshots_sent()
     # The leader's state after it has missed the reply to a snapshot.
     update = f"update_peer, {{rabbitmq_metadata, rabbit@{returning}}}, #{{next_index => 1, match_index => 0}}"
     evaluate(leading, f"rabbitmq_metadata ! {{{update}}}, rabbit_khepri:delete([filler]).")
     committed = int(metric(leading, "commit_index"))
 
     wait_until(lambda: int(metric(returning, "last_applied")) >= committed, 60, f"{returning} catches up")
-
-    log = node(leading).check_output("journalctl --unit rabbitmq-server --since -3min")
-    assert f"rabbit@{returning} is not catching up" in log
+    assert snapshots_sent() > before
 
 
 @only_long
