@@ -64,6 +64,7 @@ def test_returning_broker_catches_up_although_it_is_only_offered_a_snapshot_that
         return int(evaluate(leading, f"maps:get(snapshots_sent, {counters})."))
 
     returning, leading = "mq1", "mq2"
+    node(returning).check_output("systemctl restart rabbitmq-server")
     evaluate(leading, "Self = {rabbitmq_metadata, node()}, ra:transfer_leadership(Self, Self).")
     wait_until(lambda: metric(leading, "state") == "leader", 60, f"{leading} leads")
     write = "khepri:put(rabbitmq_metadata, [filler], N, #{async => true})"
