@@ -248,6 +248,9 @@ add a constraint, roll back, and deploy again:
   - sql: INSERT INTO shop_item (name, price, note) VALUES ('gift', 0, ''); DELETE FROM shop_item WHERE price = 0
     redeploy: r1
     way: pause
+make a number positive, and then optional:
+  - {deploy: ['AlterField("item", "price", PositiveIntegerField())'], way: pause}
+  - {deploy: ['AlterField("item", "price", PositiveIntegerField(null=True))'], way: live}
 make a field unique:
   - {deploy: ['AlterField("item", "name", CharField(max_length=50, unique=True))'], way: pause}
 make a field required and roll back:

@@ -208,10 +208,7 @@ class Rehearsal(Base):  # type: ignore[misc]
         loses_default = has_db_default(old) and not has_db_default(new)
         loses_identity = old.db_type_suffix(self.connection) != new.db_type_suffix(self.connection)
         self._pause(is_used and (loses_default or loses_identity), f"changes how {subject} gets its default")
-        checks = (
-            self._field_db_check(field, parameters)
-            for field, parameters in zip((old, new), rest, strict=False)
-        )
+        kept_check = (rest[0]["check"] or "").replace(f'"{old.column}"', f'"{new.column}"')
         for is_new, addition, cost in (
             (old.null and not new.null, "NOT NULL", costs.REWRITE if new.has_default() else costs.SCAN),
             (
@@ -219,7 +216,7 @@ class Rehearsal(Base):  # type: ignore[misc]
                 "a unique key",
                 costs.INDEX,
             ),
-            (len(set(checks)) > 1 and rest[1]["check"], "a check constraint", costs.SCAN),
+            (rest[1]["check"] not in (None, kept_check), "a check constraint", costs.SCAN),
         ):
             if is_new:
                 self._pause(is_used, f"adds {addition} to {subject}")
