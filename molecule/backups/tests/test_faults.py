@@ -164,6 +164,7 @@ def test_queued_wal_is_dropped_before_it_fills_the_disk() -> None:
         on_node(
             primary,
             f"systemctl stop {services} && cp -a {wal} {wal}.old && umount {wal} && mv -T {wal}.old {wal}"
+            f" && sync --file-system {wal}"  # or the next test's checkpoints wait for the copy
             f" && systemctl start {services}",
         )
 

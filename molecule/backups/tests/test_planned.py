@@ -22,10 +22,8 @@ from bulkhead.cluster.lock import Actions
 from bulkhead.errors import FailedError
 from bulkhead.operations.tiers.databases.members import Members
 from bulkhead.operations.tiers.databases.switchover import Switchover, hand_over
-from bulkhead.operations.tiers.load_balancers.hold import hold
+from bulkhead.operations.tiers.load_balancers.hold import HOLD_SECONDS, hold
 from tests.scenario import wait_until
-
-PAUSE_SECONDS = 3
 
 
 def numbers():
@@ -39,7 +37,8 @@ def test_a_switchover_refuses_no_write():
         bulkhead("db.switchover")
     assert leader() != old
     assert rows.errors == ""
-    assert rows.longest_gap <= PAUSE_SECONDS
+    print(f"longest gap {rows.longest_gap:.1f} s")
+    assert rows.longest_gap < HOLD_SECONDS  # docs/tuning.md; bench/database measures the usual pause
     assert "Traceback" not in on_node(old, f"journalctl --unit patroni --since @{started:.0f}")
     assert rows.lacking(numbers()) == set()
 
