@@ -17,6 +17,7 @@ import re
 import time
 from contextvars import ContextVar
 from pathlib import PurePosixPath
+from types import SimpleNamespace
 from typing import Any
 
 from boto3.s3.transfer import TransferConfig
@@ -64,6 +65,8 @@ class Storage(S3Storage):
                 default = json.loads(os.environ.get("UPLOADS_S3_OPTIONS", "{}"))
             options = {name: value for name, value in default.items() if not hasattr(self, name)} | options
         super().__init__(**options)
+        # django-storages would load boto3's model of S3 for each thread, although they share its `bucket`.
+        self._connections, self._unsigned_connections = SimpleNamespace(), SimpleNamespace()
         if not _inherits() and hasattr(getattr(self, "client_config", 0), "ignore_configured_endpoint_urls"):
             self.client_config: Any = self.client_config.merge(Config(ignore_configured_endpoint_urls=True))
 

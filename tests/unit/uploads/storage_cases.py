@@ -157,6 +157,13 @@ class Disk(Contract, SimpleTestCase):
 class Bucket(Contract, SimpleTestCase):
     storage_class = Storage
 
+    def test_threads_share_one_client(self):
+        def connections():
+            return id(self.storage.connection), id(self.storage.unsigned_connection)
+
+        with ThreadPoolExecutor() as pool:
+            assert connections() == pool.submit(connections).result()
+
     def test_tie_has_one_winner(self):
         barrier, write = threading.Barrier(2), bulkhead_storage._Claim._write
 
