@@ -70,6 +70,10 @@ class Storage(S3Storage):
         if not _inherits() and hasattr(getattr(self, "client_config", 0), "ignore_configured_endpoint_urls"):
             self.client_config: Any = self.client_config.merge(Config(ignore_configured_endpoint_urls=True))
 
+    def load_client(self) -> None:
+        """Spares the first upload most of its CPU time. It sends no request to the bucket."""
+        _ = self.bucket
+
     def get_default_settings(self) -> dict[str, Any]:
         defaults: dict[str, Any] = super().get_default_settings()
         if not _inherits():

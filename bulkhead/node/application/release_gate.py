@@ -8,6 +8,7 @@ link points to their release. They stop listening when another release has taken
 from __future__ import annotations
 
 import contextlib
+import importlib
 import os
 import signal
 import sys
@@ -59,7 +60,7 @@ class Gate:
         self.is_open = False
         self._log = log
         if (RUNTIME.parent / PAUSED).exists():
-            _import_views()
+            _warm_up()
         (RUNTIME / LOADED).touch()
 
     @property
@@ -82,11 +83,14 @@ class Gate:
         return is_open
 
 
-def _import_views() -> None:
-    """Django would do that at the first request, which must wait for the migration."""
+def _warm_up() -> None:
+    """Loads the views and the bucket's client. Otherwise a request would, after waiting for the migration."""
     if urls := sys.modules.get("django.urls"):
         with contextlib.suppress(Exception):  # the readiness check reports it, if the migration is no cure
             _ = urls.get_resolver().url_patterns
+            storage = importlib.import_module("django.core.files.storage").default_storage
+            if hasattr(storage, "load_client"):  # bulkhead_storage.Storage
+                storage.load_client()
 
 
 def _serving() -> Path:
