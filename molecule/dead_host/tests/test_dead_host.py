@@ -245,8 +245,9 @@ def test_missed_rollback_and_a_cold_start() -> None:
     assert release_of("host1") == release_of("host2") != rolled_back
     assert log_times("host1", f"^Starting journal-.*@{rolled_back}.service", started) == []
     switched = float(on("host1", "stat --format=%Y /srv/journal/current")) - started
-    tick = "^Starting journal-timer-tick.service"
-    wait_until(lambda: log_times("host1", tick, started), 60, "the timer has started", poll_seconds=2)
+    # Not "Starting", which systemd also logs for a run that ExecCondition skips.
+    tick = "^(Finished|Failed to start) journal-timer-tick.service"
+    wait_until(lambda: log_times("host1", tick, started), 60, "the timer has run", poll_seconds=2)
     assert min(log_times("host1", tick, started)) > switched
 
 
