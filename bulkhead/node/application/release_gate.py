@@ -86,7 +86,7 @@ class Gate:
 def _warm_up() -> None:
     """Loads the views and the bucket's client. Otherwise a request would, after waiting for the migration."""
     if urls := sys.modules.get("django.urls"):
-        with contextlib.suppress(Exception):  # the readiness check reports it, if the migration is no cure
+        with contextlib.suppress(Exception):  # it recurs at first use, unless the migration cures it
             _ = urls.get_resolver().url_patterns
             storage = importlib.import_module("django.core.files.storage").default_storage
             if hasattr(storage, "load_client"):  # bulkhead_storage.Storage
