@@ -25,6 +25,7 @@ VALID_SECONDS = 30  # the proxy refuses writes after this long without a check
 DAY_SECONDS = 86400
 # Garage also keeps writing to a connection that the other side closed before it went silent.
 DISCONNECT = "ss --kill --no-header --tcp state established state close-wait dst"
+DISCONNECT_CLOSED = "ss --kill --no-header --tcp state close-wait dst"
 
 
 def set_proxy_variables(**variables: int) -> None:
@@ -81,6 +82,8 @@ class Watch:
                 if capture(close).stdout:
                     print(f"disconnected {name}, which is silent", flush=True)
             return
+        if link.status != before:
+            self._drop_closed_connection(name)
         is_due = link.status != before or started > link.next_reconnect
         if is_due and not garage.is_fully_connected():
             for peer in garage.peers():
@@ -90,6 +93,13 @@ class Watch:
                     garage.repair("tables")  # otherwise, files that it missed have two copies for 10 minutes
                     print(f"connected to {name}", flush=True)
             link.next_reconnect = started + RECONNECT_SECONDS
+
+    def _drop_closed_connection(self, name: str) -> None:
+        """Garage learns that a member has restarted only when a request to it fails."""
+        if capture([*DISCONNECT_CLOSED.split(), f"{self._links[name].address}:{RPC_PORT}"]).stdout:
+            for peer in self._garage.peers():
+                if peer.name == name:
+                    self._garage.call("GetNodeInfo", node=peer.id)
 
     def check_disks(self) -> None:
         garage, free = self._garage, shutil.disk_usage(DATA).free

@@ -182,6 +182,14 @@ def test_uploads_continue_without_one_host(fault, host):
     assert_nothing_lost(host)
 
 
+def test_rolling_restart_of_an_idle_store_fails_no_upload():
+    """A member that has missed the restarts of both others has no quorum for its next request."""
+    for host in others("host1"):
+        on(host, f"{MEMBER} restart")
+        assert on("host1", "ss --no-header --tcp state close-wait dport = :3901") == ""
+    measure("after a rolling restart")
+
+
 def test_reloaded_proxy_refuses_no_request():
     """A reload forgets the last check of the disk. Writes need it, and so does the health check."""
     health = "curl -s -o /dev/null -w '%{http_code} ' --cacert ca.crt --cert node.crt --key node.key"
