@@ -168,6 +168,9 @@ class Workers:
         self.nodes = {name: working(name) for name in TIERS["workers"]}
         self.done: list[str] = []
 
+    def inspect_hosts(self) -> Mapping[str, HostFacts]:
+        return self.nodes
+
     def inspect(self) -> tuple[Mapping[str, HostFacts], None]:
         return self.nodes, None
 

@@ -51,6 +51,9 @@ class Cluster:
         self.failing: BaseException | None = None
         self.ignores_commands = False  # workers accept commands, but their reports do not show it
 
+    def inspect_hosts(self) -> Mapping[str, HostFacts]:
+        return self.nodes
+
     def inspect(self) -> tuple[Mapping[str, HostFacts], rabbitmq.BrokerCluster | None]:
         return self.nodes, self.brokers
 

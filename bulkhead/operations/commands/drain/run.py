@@ -74,7 +74,7 @@ def _worker_clusters(
     for own in _with_workers(operation.inventory, request):
         workers, name = WorkerCluster(own, connections, actions), own.application_name
         if len(operation.inventory.per_application) > 1:
-            releases = [node.release for node in workers.inspect()[0].values() if node.release]
+            releases = [node.release for node in workers.inspect_hosts().values() if node.release]
             if releases and not any(release.current for release in releases):
                 continue
             # After `db.copy`, they would act on another application's data, and could mail its users.

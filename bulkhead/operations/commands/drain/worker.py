@@ -52,7 +52,7 @@ class DrainPlan:
 
 def plan_drain(host: str, cluster: WorkerCluster, *, last: bool) -> DrainPlan:
     """`last`: drain it even if no other host runs one of its services."""
-    nodes, _ = cluster.inspect()
+    nodes = cluster.inspect_hosts()
     if is_drained(require_node(host, nodes, cluster)):
         return DrainPlan(host, True, ())
     unserved = tuple(last_of(host, nodes, cluster.tier))

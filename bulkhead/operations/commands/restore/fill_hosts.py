@@ -281,7 +281,7 @@ class TargetEnvironment(LiveDatabase):
         self._in_service: list[Host] = []
         if self.workers:
             cluster = WorkerCluster(inventory, connections, actions)
-            nodes, _ = cluster.inspect()
+            nodes = cluster.inspect_hosts()
             self.workers = [host for host in self.workers if not (own_data and nodes[host.name].unreachable)]
             for host in self.workers:
                 release = require_node(host.name, nodes, cluster).release

@@ -112,10 +112,16 @@ class Tier:
 class WorkerCluster(Remote):
     """The worker hosts and brokers of an inventory, over SSH."""
 
+    parts = ("release", "fence")
+
     def __init__(self, inventory: Inventory, connections: Connections, actions: Actions) -> None:
         super().__init__(inventory, connections, actions, inventory.hosts("workers"))
         self.tier = Tier.of(inventory)
         self._brokers = [host for host in inventory.hosts("brokers") if host.name not in self._hosts]
+
+    def inspect_hosts(self) -> Mapping[str, HostFacts]:
+        """Returns the worker hosts without asking the brokers, which can use up a busy host's timeout."""
+        return self._nodes()
 
     def inspect(self) -> tuple[Mapping[str, HostFacts], rabbitmq.BrokerCluster | None]:
         """Returns the worker hosts, and the broker cluster as its best-informed member sees it."""

@@ -47,7 +47,7 @@ class WorkerService(Service):
                     )
 
     def leave(self, host: str, report: Report) -> None:
-        release = require_node(host, self._cluster.inspect()[0], self._cluster).release
+        release = require_node(host, self._cluster.inspect_hosts(), self._cluster).release
         if release and release.current is not None and release.drained is None:
             report.claim(self._claim, ["workers"])
             report("waiting for its running tasks")
