@@ -85,6 +85,7 @@ class Connections:
         self._queue_moved = threading.Condition()
         self._guard = threading.Lock()
         self._down: dict[str, UnreachableError] = {}
+        self._responded: dict[str, float] = {}  # by host: when it last accepted a login or a session
         # For work that goes on without a dead host: only its first command waits for the timeout. Later ones
         # fail at once, until a connection in the background succeeds.
         self.fail_fast = False
@@ -206,13 +207,21 @@ class Connections:
         connected_seconds: float | None = None,
     ) -> dict[str, T | Error]:
         """Calls the function for all hosts in parallel. Returns the results by host name, in the given order.
-        The result of a call that failed or took too long is an Error."""
+        The result of a call that failed or took too long is an Error.
+
+        An old connection does not show that its host is alive, so only a host that responds during this call
+        gets `connected_seconds`."""
+        started = time.monotonic()
+
+        def is_connected(name: str) -> bool:
+            return self._responded.get(name, 0) >= started if connected_seconds else name in self._open
+
         return map_hosts(
             hosts,
             function,
             timeout_seconds=timeout_seconds,
             max_wait_seconds=max_wait_seconds,
-            is_connected=lambda name: name in self._open,
+            is_connected=is_connected,
             connected_seconds=connected_seconds,
         )
 
@@ -251,6 +260,7 @@ class Connections:
                     raise
                 with self._guard:
                     self._open[host.name] = connection
+                    self._responded[host.name] = time.monotonic()
             return connection
 
     def _await_return(self, host: Host) -> None:
@@ -282,6 +292,7 @@ class Connections:
             with contextlib.closing(
                 self._connection(host).transport.open_session(timeout=timeout_seconds)
             ) as channel:
+                self._responded[host.name] = time.monotonic()
                 yield channel
         finally:
             with self._queue_moved:

@@ -34,11 +34,11 @@ HOSTS_TIMEOUT_SECONDS = 3.5
 # The longer timeout: for a host that is connected but busy, and for all hosts if many are slow, because this
 # machine is then the bottleneck. A slow result is better than a wrong one.
 MAX_WAIT_SECONDS = 10.0
-# The probe's share of that time, excluding its startup and the network.
+# The probe's share of that time in an operation, excluding its startup and the network.
 PATIENT_PROBE_SECONDS = 8.0
 # On a host under load, where the login and the probe's start take seconds too.
 LOADED_PROBE_SECONDS = 5.0
-# `status` waits this long for a host that has accepted the login. The probe's own limit grows with the load.
+# For a host that has accepted the login or a session. The probe's own limit grows with the load.
 _CONNECTED_SECONDS = 25.0
 _OVERLOADED_PROBE_SECONDS = 15.0
 # Public addresses are requested first: starting a probe on every host would inflate their response times.
@@ -166,8 +166,7 @@ class _PublicRequests:
 def _probe_applications(
     first: Inventory, additional: Sequence[Inventory], connections: Connections
 ) -> list[dict[str, HostFacts]]:
-    """For each application, the facts of all hosts. Needs new connections: it waits longer for a connected
-    host, and an old connection does not show that its host is alive."""
+    """For each application, the facts of all hosts."""
     options = {
         "loaded_limit_seconds": LOADED_PROBE_SECONDS,
         "overloaded_limit_seconds": _OVERLOADED_PROBE_SECONDS,
@@ -222,18 +221,20 @@ def probe_hosts(
 ) -> dict[str, HostFacts]:
     """Facts of these hosts, by name. Operations set `patient` for longer timeouts: they act on the result,
     and must not mistake a busy host for a dead one."""
-    options = (
-        {"limit_seconds": PATIENT_PROBE_SECONDS}
-        if patient
-        else {"loaded_limit_seconds": LOADED_PROBE_SECONDS}
-    )
+    options = {"loaded_limit_seconds": LOADED_PROBE_SECONDS}
+    if patient:
+        options = {
+            "limit_seconds": PATIENT_PROBE_SECONDS,
+            "loaded_limit_seconds": PATIENT_PROBE_SECONDS,
+            "overloaded_limit_seconds": _OVERLOADED_PROBE_SECONDS,
+        }
+    seconds = _CONNECTED_SECONDS if patient else MAX_WAIT_SECONDS
     outcomes = connections.map_hosts(
         hosts,
-        lambda host: _probe(
-            connections, [_prepared(inventory, host, extra_parts, only)], options, MAX_WAIT_SECONDS
-        ),
+        lambda host: _probe(connections, [_prepared(inventory, host, extra_parts, only)], options, seconds),
         timeout_seconds=MAX_WAIT_SECONDS if patient else HOSTS_TIMEOUT_SECONDS,
         max_wait_seconds=MAX_WAIT_SECONDS,
+        connected_seconds=seconds if patient else None,
     )
     return _nodes_of(hosts, outcomes)
 

@@ -19,7 +19,7 @@ from bulkhead.node.instance import command_line
 from bulkhead.node.object_stores import setup, watch
 from bulkhead.node.object_stores.bucket import Bucket
 from bulkhead.node.object_stores.garage import ALONE, Garage, GarageError
-from bulkhead.node.object_stores.probe import object_store
+from bulkhead.node.object_stores.probe import state_of
 
 IMPORTED = Path("/var/lib/bulkhead/uploads-imported")
 SETTLE_SECONDS = 3
@@ -61,7 +61,7 @@ def main(arguments: list[str]) -> int:
 
 def run(garage: Garage, args: argparse.Namespace) -> None:
     commands: dict[str, Callable[[], None]] = {
-        "status": lambda: print(json.dumps(object_store({}))),
+        "status": lambda: print(json.dumps(state_of(garage))),
         "size": lambda: print(
             "{objects} {bytes}".format(**garage.call("GetBucketInfo", globalAlias=garage.bucket))
         ),

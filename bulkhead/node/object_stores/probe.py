@@ -12,8 +12,11 @@ _PERSISTENT_ERRORS = 10  # in a row, which takes over a minute
 
 
 def object_store(_settings: Settings) -> dict[str, Any]:
+    return state_of(Garage(LIMIT.seconds))
+
+
+def state_of(garage: Garage) -> dict[str, Any]:
     """Only what this member knows, so that a dead one causes no delay."""
-    garage = Garage(LIMIT.seconds)
     peers = garage.peers()
     workers = garage.on_node("ListWorkers", {"busyOnly": True})
     has_backlog = any(

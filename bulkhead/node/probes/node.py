@@ -29,7 +29,7 @@ from typing import Any
 from bulkhead.node.disks.budget import DISK_STATE, reserve_bytes
 from bulkhead.node.files import PKI, replace
 from bulkhead.node.launch import CONVERGED, INSTALLED
-from bulkhead.node.probing import LIMIT, Settings, output
+from bulkhead.node.probing import LIMIT, LIMIT_SECONDS, Settings, output
 
 APT_SECONDS = 1.0  # the wait for a new count of updates
 # Usage samples of each file system. They are in memory, so a full disk does not affect them.
@@ -192,7 +192,7 @@ def read(settings: Settings, modules: dict[str, str], secrets: dict[str, Any]) -
     LIMIT.seconds = settings.get("limit_seconds", LIMIT.seconds)
     if "loaded_limit_seconds" in settings and is_loaded():
         # With five processes waiting for each core, everything takes five times as long.
-        scaled = round(LIMIT.seconds * os.getloadavg()[0] / (os.cpu_count() or 1))
+        scaled = round(LIMIT_SECONDS * os.getloadavg()[0] / (os.cpu_count() or 1))
         longest = settings.get("overloaded_limit_seconds", 0)
         LIMIT.seconds = max(settings["loaded_limit_seconds"], min(scaled, longest))
     report = _read_parts(settings)

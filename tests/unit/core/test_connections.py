@@ -159,6 +159,27 @@ def test_only_connected_hosts_get_the_longest_timeout() -> None:
     assert isinstance(results["app1"], UnreachableError)
 
 
+def test_old_connection_gets_the_longest_timeout_only_if_its_host_responds() -> None:
+    finished = threading.Event()
+    channel = SimpleNamespace(close=lambda: None)
+    sessions = {"app0": lambda **_: channel, "app1": lambda timeout: finished.wait(timeout) and channel}
+    pool = Connections()
+    for name, open_session in sessions.items():
+        pool._open[name] = SimpleNamespace(
+            is_connected=True, transport=SimpleNamespace(open_session=open_session)
+        )
+        pool._responded[name] = time.monotonic() - 1
+
+    def slow_command(target: Host) -> bool:
+        with pool._session(target, "probe", 30):
+            return finished.wait(2)
+
+    results = pool.map_hosts(hosts(2), slow_command, timeout_seconds=1, connected_seconds=60)
+    finished.set()
+    assert results["app0"] is False
+    assert isinstance(results["app1"], UnreachableError)
+
+
 def test_time_in_the_queue_does_not_count_toward_the_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connections, "PARALLEL_HOSTS", 1)
     hanging = threading.Event()
