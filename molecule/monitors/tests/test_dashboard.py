@@ -26,6 +26,7 @@ from tests.lab_operator import STATE, bulkhead, container, on, run
 from tests.load import Load
 from tests.scenario import wait_until
 from tests.sequence.site import Site
+from tests.webhook import Webhook
 
 FAULT = "pool_errors"
 ALERT_SECONDS = 420  # the alert lasts for five minutes after the fault
@@ -57,7 +58,7 @@ def chromium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
 
 @pytest.fixture(scope="module")
 def drill(monitor: Monitor) -> Iterator[None]:
-    site = Site(load())
+    site, webhook = Site(load()), Webhook()
 
     def is_firing() -> bool:
         return bool(monitor.alertmanager("alerts", filter=f'code="{FAULT}"'))
@@ -80,6 +81,8 @@ def drill(monitor: Monitor) -> Iterator[None]:
         wait_until(misbehave, ALERT_SECONDS, f"{FAULT} and the slow statement", poll_seconds=1)
         yield
         wait_until(lambda: not is_firing(), ALERT_SECONDS, f"{FAULT} is resolved", poll_seconds=5)
+    # Until the receiver has heard that, a later test's fault would give no new notification.
+    webhook.wait_for(FAULT, ALERT_SECONDS, "resolved")
 
 
 @contextmanager
