@@ -47,7 +47,8 @@ class ObjectStoreService(Service):
         down |= {name for member in members.values() for name, is_up in member.members.items() if not is_up}
         if down := down - {host}:
             raise RefusedError(
-                f"Uploads would fail without {host}. Already down: {listed(sorted(down))}.", hint=STATUS
+                f"Uploads would fail without {host}. Down or not responding: {listed(sorted(down))}.",
+                hint=STATUS,
             )
 
     def leave(self, host: str, report: Report) -> None:

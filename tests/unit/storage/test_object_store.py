@@ -79,7 +79,7 @@ def test_two_members_leave_only_on_request():
 
 @pytest.mark.parametrize("members", [{"b": member()}, {"b": member(down="c"), "c": member()}])
 def test_member_stays_in_service_unless_the_others_are_connected(members):
-    with pytest.raises(RefusedError, match="down: c"):
+    with pytest.raises(RefusedError, match="Down or not responding: c"):
         ObjectStoreService("abc", SimpleNamespace(members=lambda _: members)).require_spare("a")
 
 
